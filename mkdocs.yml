@@ -43,6 +43,7 @@ nav:
       - Checks of the whole machine: checks.md
       - Active checks: active-checks.md
       - Topology: topology.md
+      - Jobs: jobs.md
       - Repairs and maintenance: repairs.md
       - Planned maintenance: maintenance.md
       - Spares: spares.md

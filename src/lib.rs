@@ -147,14 +147,15 @@ pub mod client {
             CancelSweep, ChangeLevel, CheckProvider, ClearRuleVerdicts, CreateToken, EndAdoption,
             Explain, ForgetNode, ForgiveGpu, GetCommand, GetCosts, GetFleetStatus, GetGpuHistory,
             GetInstance, GetLevel, GetMachineChecks, GetNode, GetNodeCommands, GetNodeMetrics,
-            GetOperation, GetPool, GetRollout, GetSweep, Heartbeat, ImportTopology, IssueCommand,
-            ListBreakers, ListCommands, ListEvents, ListGivenUpGpus, ListInstanceTypes,
-            ListInstances, ListNodes, ListOperations, ListPools, ListReplicas, ListRollouts,
-            ListSuspects, ListSweeps, ListTokens, OverrideBreaker, PausePool, PauseRollout,
-            PollCommands, PromoteReplica, RegisterNode, RemoveReplica, RenewNode, RepairNode,
-            ReportHealth, ReportPoolMetrics, ResetBreaker, ResetNodeSecret, ResumeRollout,
-            RetryOperation, RetryPool, RevokeToken, RotateToken, Rpc, ScalePool, SendHeartbeat,
-            StartRollout, StartSweep, TerminateInstance, TerminateOrphans, TransferLeader, WhoAmI,
+            GetOccupancy, GetOperation, GetPool, GetRollout, GetSweep, Heartbeat, ImportTopology,
+            IssueCommand, ListBreakers, ListCommands, ListEvents, ListGivenUpGpus,
+            ListInstanceTypes, ListInstances, ListNodes, ListOperations, ListPools, ListReplicas,
+            ListRollouts, ListSuspects, ListSweeps, ListTokens, OverrideBreaker, PausePool,
+            PauseRollout, PollCommands, PromoteReplica, RegisterNode, RemoveReplica, RenewNode,
+            RepairNode, ReportHealth, ReportPoolMetrics, ResetBreaker, ResetNodeSecret,
+            ResumeRollout, RetryOperation, RetryPool, RevokeToken, RotateToken, Rpc, ScalePool,
+            SendHeartbeat, StartRollout, StartSweep, TerminateInstance, TerminateOrphans,
+            TransferLeader, WhoAmI,
         };
     }
 }

@@ -71,6 +71,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     (
         "sim",
         &[
+            "api",
             "client",
             "cluster",
             "config",
@@ -80,6 +81,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "notify",
             "provider",
             "scaling",
+            "scheduler",
             "store",
         ],
     ),
@@ -88,14 +90,13 @@ const ALLOWED: &[(&str, &[&str])] = &[
     (
         "swarm",
         &[
+            "api",
             "cluster",
             "config",
             "controllers",
-            "health",
             "notify",
             "provider",
             "reports",
-            "rollout",
             "scaling",
             "scheduler",
             "store",

@@ -212,7 +212,7 @@ config:
        health: {repair: [reset-gpu, reboot, repair-host, replace], replace_per_hour_percent: 100}}
 clouds: {cloud: {boot_delay: 5m}}
 reservation: {machines: 18, host_repair_time: 1h}
-jobs: [{pool: training, count: 2, machines: 8, checkpoint_interval: 30m, restart_time: 6m}]
+jobs: [{pool: training, count: 2, machines: 8, checkpoint_interval: 30m, restart_time: 6m, hang_timeout: 0s}]
 assertions: [{gpu_hours_lost: {total: {min: 1}}}]
 ";
 
@@ -241,6 +241,53 @@ fn compared_repair_strategies_get_identical_failures_and_spare_nodes_reduce_job_
     assert!(waiting(spares) * 5.0 < waiting(repair).min(waiting(replacement)), "{compared:#}");
     let delay_ms = spares["jobs"]["longest_spare_delay_ms"].as_u64().unwrap();
     assert!((60_000..=95_000).contains(&delay_ms), "a heartbeat time-out and 5 s: {delay_ms}");
+}
+
+/// Runs a scenario with one `event`, and returns the JSON output.
+fn after_event(workload: &str, hang_timeout: &str, event: &str) -> Value {
+    let jobs = JOBS
+        .replace("hang_timeout: 0s", &format!("hang_timeout: {hang_timeout}"))
+        .replace("max_nodes: 18,", &format!("max_nodes: 18, {workload}"));
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("hang.yaml");
+    fs::write(&file, format!("{jobs}duration: 4h\ntimeline: [{{at: 61m, {event}}}]\n")).unwrap();
+    json(&navarch(&["sim", "run", "-o", "json", file.to_str().unwrap()]))
+}
+
+fn seconds_of_hanging(run: &Value) -> f64 {
+    lost(run, "drain") / 64.0 * 3_600.0
+}
+
+#[test]
+fn simulated_job_stops_hanging_when_its_lost_machine_is_restarted_or_gone() {
+    for (how, expected) in [("silent", 900.0..1_000.0), ("vanish", 0.0..300.0)] {
+        let run = after_event("", "2h", &format!("fail: {{pool: training, nodes: 1, how: {how}}}"));
+        assert!(expected.contains(&seconds_of_hanging(&run)), "{how}: {}", run["jobs"]);
+    }
+}
+
+#[test]
+fn drain_that_evicts_a_job_after_an_hour_raises_no_alert() {
+    let run = after_event("", "10m", "drain: {pool: training, nodes: 1, deadline: 1h}");
+    let kinds: Vec<_> = run["journal"].as_array().unwrap().iter().map(|one| &one["kind"]).collect();
+    let has = |kind: &str| kinds.iter().any(|one| *one == kind);
+    assert!(has("job-evicted") && !has("alert-firing"), "{kinds:?}");
+}
+
+#[test]
+fn simulated_job_hangs_until_its_deadline_or_its_own_timeout() {
+    for (workload, hang_timeout, xid, expected) in [
+        ("", "2h", 79, 30.0),
+        ("workload: {fatal_deadline: off},", "2h", 79, 3_600.0),
+        ("", "2h", 48, 3_600.0),
+        ("workload: {drain_deadline: 20m},", "2h", 48, 1_200.0),
+        ("", "10m", 48, 600.0),
+    ] {
+        let event = format!("fail: {{pool: training, nodes: 1, how: xid, xid: {xid}}}");
+        let seconds = seconds_of_hanging(&after_event(workload, hang_timeout, &event));
+        // The drain begins within seconds of the fault, and the scheduler is polled every four.
+        assert!((expected..expected + 10.0).contains(&seconds), "{workload} {xid}: {seconds}");
+    }
 }
 
 #[test]

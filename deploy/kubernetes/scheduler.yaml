@@ -27,6 +27,9 @@ rules:
   # After the drain deadline, `delete` removes Pods that a PodDisruptionBudget protects and that would block the drain.
   - {apiGroups: [""], resources: [pods], verbs: [list, watch, delete]}
   - {apiGroups: [""], resources: [pods/eviction], verbs: [create]}
+  # Mark a Pod as disrupted before it is deleted, and record the reason in an Event.
+  - {apiGroups: [""], resources: [pods/status], verbs: [patch]}
+  - {apiGroups: [""], resources: [events], verbs: [create]}
   # Optional: the devices that Pods request through dynamic resource allocation.
   - {apiGroups: [resource.k8s.io], resources: [resourceclaims, resourceslices, deviceclasses], verbs: [list, watch]}
 ---

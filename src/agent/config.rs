@@ -2,7 +2,8 @@ use std::{collections::BTreeMap, path::PathBuf, sync::Arc, time::Duration};
 
 use navarch_client::{Balance, ClientOptions};
 use navarch_fleet::{
-    ACTIVE_CHECKS_LABEL, AGENT_LABEL, PROGRAMS_LABEL, REPAIR_LABEL, RepairAction,
+    ACTIVE_CHECKS_LABEL, AGENT_LABEL, GPU_PROCESSES_LABEL, PROGRAMS_LABEL, REPAIR_LABEL,
+    RepairAction,
     limits::{MAX_LABEL_BYTES, MAX_LABELS},
 };
 use navarch_host::{Clock, Spawner};
@@ -93,9 +94,10 @@ impl AgentConfig {
         let programs: Vec<_> = names.filter(|name| RepairAction::named(name).is_none()).collect();
         let version = env!("CARGO_PKG_VERSION").to_owned();
         let runs_checks = if programs.is_empty() { "" } else { "true" }.to_owned();
-        // The labels for the agent's version and capabilities are needed only by rollouts and
-        // active checks, so omit any that would make the registration exceed a label limit.
+        // The labels for the agent's version and capabilities are needed only by drains, rollouts
+        // and active checks, so omit any that would make the registration exceed a label limit.
         for (key, value) in [
+            (GPU_PROCESSES_LABEL, if self.gpus.sees_processes() { "true" } else { "" }.to_owned()),
             (AGENT_LABEL, version),
             (PROGRAMS_LABEL, programs.join(",")),
             (ACTIVE_CHECKS_LABEL, runs_checks),

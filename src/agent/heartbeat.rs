@@ -10,7 +10,7 @@ use navarch_proto::{
 };
 
 use super::{
-    polls,
+    gpu_processes, polls,
     shared::{Shared, jittered},
     system::System,
 };
@@ -51,6 +51,7 @@ async fn run_schedule<F: Future<Output = bool>>(
         let wait = async {
             tokio::select! {
                 () = shared.clock.sleep_until(due) => {}
+                () = shared.process_reports.wanted.notified() => {}
                 () = shared.registration_suspect() => {
                     let soon = shared.clock.now() + jittered(REGISTRATION_CHECK_DELAY, 0.0);
                     shared.clock.sleep_until(due.min(soon)).await;
@@ -70,6 +71,12 @@ async fn run_schedule<F: Future<Output = bool>>(
             true => jittered(interval, 0.5),
             false => next_heartbeat_delay(interval, !succeeded, rand::random()),
         };
+        // After a failure, the usual interval applies, so that an outage causes no burst.
+        let step = shared
+            .process_reports
+            .interval()
+            .filter(|_| succeeded)
+            .map_or(step, |one| one.min(step));
         first = false;
         // If a heartbeat took longer than the interval, send the next one immediately but do not
         // catch up on missed ones.
@@ -117,6 +124,7 @@ async fn send_heartbeat(shared: &Shared, cpu: f64, memory: f64, failures: u32) -
     let options = call_options(shared, failures).await;
     let settings = shared.settings();
     let has_no_driver = shared.probe.source().driver_fault().is_some();
+    let sampled_at = shared.clock.now();
     let gpu_metrics = match shared.is_resetting_gpus() || has_no_driver {
         true => Vec::new(),
         false => shared.probe.sample().await.unwrap_or_else(|error| {
@@ -124,7 +132,9 @@ async fn send_heartbeat(shared: &Shared, cpu: f64, memory: f64, failures: u32) -
             Vec::new()
         }),
     };
+    let hangs = gpu_metrics.is_empty() && shared.clock.now().since(sampled_at) >= LONGEST_CALL;
     let request = HeartbeatRequest {
+        gpu_processes: gpu_processes::report(shared, &gpu_metrics, hangs).await,
         node_id: shared.config.node_id.clone(),
         timestamp: Some(from_unix_ms(shared.clock.wall_ms())),
         metrics: Some(NodeMetrics {
@@ -142,6 +152,7 @@ async fn send_heartbeat(shared: &Shared, cpu: f64, memory: f64, failures: u32) -
                 tracing::info!(node = shared.config.node_id, failures, "heartbeats recovered");
             }
             shared.next_interval(answer.message.next_interval_ms);
+            shared.process_reports.set_interval(answer.message.report_interval_ms);
             shared.repeated_reports.observe(version, answer.message.health_version);
             if answer.message.has_commands {
                 shared.poll_route.restart();

@@ -41,6 +41,7 @@ mod diagnostic;
 mod diagnostic_socket;
 mod error;
 pub mod gpu;
+mod gpu_processes;
 mod health;
 pub mod heartbeat;
 mod kernel_log;

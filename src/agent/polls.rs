@@ -95,6 +95,9 @@ impl Poller {
         match polled {
             Ok(answer) => {
                 self.succeeded();
+                if answer.message.wants_heartbeat {
+                    shared.process_reports.wanted.notify_one();
+                }
                 Some(answer.message.commands)
             }
             // `Aborted` means that the node's secret was rotated during the poll, which is not a

@@ -3,6 +3,7 @@ use std::{sync::atomic::Ordering, time::Duration};
 use navarch_client::{CallOptions, rpc::PollCommands};
 use navarch_fleet::{BY_PROVIDER, RepairAction};
 use navarch_proto::api::{NodeCommand, NodeCommandType, PollCommandsRequest};
+use navarch_reports::idle_wait::{IdleWait, Processes};
 use navarch_reports::{STOP_REASON, driver_report::DRIVER_GRACE};
 
 use super::{
@@ -185,13 +186,17 @@ async fn poll_until_idle(
             return Err(reason);
         }
         let processes = shared.probe.processes().await;
+        let seen = match processes {
+            Ok(count) => Processes::Listed(count),
+            Err(_) if has_no_gpus(shared, command) => Processes::NoGpus,
+            Err(_) => Processes::Unknown,
+        };
+        let is_drained = last == Ok(0) && has(command, "drained", "true");
+        let wait = IdleWait { is_drained, is_overdue: shared.clock.now() >= until };
+        if let Some(why) = wait.end(seen) {
+            return Ok(why);
+        }
         match &processes {
-            Ok(0) => return Ok("the GPUs are idle"),
-            Err(_) if has_no_gpus(shared, command) => return Ok("no GPUs are expected"),
-            Err(_) if last == Ok(0) && has(command, "drained", "true") => {
-                return Ok("the node is drained; its GPU processes cannot be listed");
-            }
-            _ if shared.clock.now() >= until => return Ok("the drain's deadline has passed"),
             _ if processes == last => {}
             Ok(busy) => tracing::info!(
                 command = id,
@@ -218,7 +223,7 @@ pub(super) fn has(command: &NodeCommand, name: &str, value: &str) -> bool {
 }
 
 /// Returns whether the driver is not running and nothing indicates that the machine has GPUs.
-fn has_no_gpus(shared: &Shared, command: &NodeCommand) -> bool {
+pub(super) fn has_no_gpus(shared: &Shared, command: &NodeCommand) -> bool {
     let Some(fault) = shared.probe.source().driver_fault() else { return false };
     let by_group = shared.settings().expected_gpus.max(gpus(command, "expected_gpus"));
     let expected = match fault.kind {

@@ -65,6 +65,7 @@ pub(super) struct Shared {
     pub(super) check_requests: CheckRequests,
     pub(super) repeated_reports: RepeatedReports,
     pub(super) poll_route: PollRoute,
+    pub(super) process_reports: super::gpu_processes::ProcessReports,
     pub(super) outage: Outage,
     /// The minimum interval for polling local state, such as GPU events.
     pub(super) least_local_interval: Duration,
@@ -156,6 +157,7 @@ impl Shared {
             repeated_reports: RepeatedReports::default(),
             outage: Outage::default(),
             poll_route: PollRoute::default(),
+            process_reports: super::gpu_processes::ProcessReports::default(),
             least_local_interval: Duration::ZERO,
             notice_set: Mutex::new(None),
             repair_wait: Mutex::new(None),

@@ -7,7 +7,7 @@ use std::{
 use navarch_cluster::{Replica, ReplicaId};
 use navarch_connect::listener::ListenerCounts;
 use navarch_fleet::{Gate, LogTime, Node, NodeId};
-use navarch_host::{Clock, Instant, Spawner};
+use navarch_host::{Clock, Instant, SharedRng, Spawner};
 use navarch_proto::{
     api::{ControllerReport, NodeInfo},
     fleet::{ProviderSpec, RequestKey, proposal::Kind},
@@ -54,7 +54,9 @@ pub type ProviderSource =
 /// State shared by all API handlers.
 pub struct Api {
     pub(super) store: FleetStore,
-    replica: Replica,
+    /// `None` in a [`crate::LocalApi`], whose handlers need no replica.
+    pub(super) replica: Option<Replica>,
+    rng: SharedRng,
     pub(super) liveness: Arc<Liveness>,
     pub(super) health_evaluator: navarch_health::HealthEvaluator,
     pub(super) majorities: Majorities,
@@ -99,24 +101,46 @@ impl Api {
         let connections = Arc::clone(&parts.connections);
         parts.liveness.refused_connections().count_with(move || connections.refused());
         Arc::new(Self {
-            store: parts.ledger,
-            replica: parts.replica,
-            liveness: parts.liveness,
+            replica: Some(parts.replica),
+            reports: parts.reports,
+            autoscalers: parts.autoscalers,
+            closing: parts.closing,
+            metrics: MetricsState::new(parts.connections),
+            ..Self::without_replica(
+                parts.ledger,
+                parts.liveness,
+                parts.spawner,
+                SharedRng::system(),
+            )
+        })
+    }
+
+    pub(super) fn without_replica(
+        store: FleetStore,
+        liveness: Arc<Liveness>,
+        spawner: Arc<dyn Spawner>,
+        rng: SharedRng,
+    ) -> Self {
+        Self {
+            store,
+            replica: None,
+            rng,
+            liveness,
             health_evaluator: navarch_health::HealthEvaluator::default(),
             majorities: Majorities::default(),
             clock_skews: ClockSkews::default(),
             pending_reports: PendingReports::default(),
             rebalancer: Rebalancer::default(),
-            reports: parts.reports,
-            autoscalers: parts.autoscalers,
+            reports: Arc::new(Vec::new),
+            autoscalers: Autoscalers::default(),
             providers: OnceLock::new(),
             delivery: OnceLock::new(),
-            spawner: parts.spawner,
-            closing: parts.closing,
+            spawner,
+            closing: CancellationToken::new(),
             auth: AuthState::default(),
             dispatch: DispatchState::default(),
-            metrics: MetricsState::new(parts.connections),
-        })
+            metrics: MetricsState::new(Arc::default()),
+        }
     }
 
     /// Sets the replica's security settings, from which the warnings in `navarch status` are
@@ -176,7 +200,8 @@ impl Api {
     /// agents, recording command deliveries and failed authentication, sampling pool sizes, and
     /// publishing disk usage.
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
-        let Self { store, replica, liveness, auth, dispatch, metrics, .. } = &*self;
+        let (Self { store, liveness, auth, dispatch, metrics, .. }, replica) =
+            (&*self, self.replica());
         let data_dir = auth.settings.get().map(|settings| settings.data_dir.as_path());
         tokio::join!(
             Arc::clone(&dispatch.waiters).run(store.clone(), stop.clone()),
@@ -205,13 +230,14 @@ impl Api {
         self.store.clock()
     }
 
+    #[expect(clippy::expect_used, reason = "`LocalApi` exposes no handler that calls this")]
     pub(super) fn replica(&self) -> &Replica {
-        &self.replica
+        self.replica.as_ref().expect("the API of a server has a replica")
     }
 
     /// Returns a new id that sorts by time (UUID v7).
     pub(super) fn new_id(&self) -> String {
-        let random: [u8; 10] = rand::random();
+        let random: [u8; 10] = self.rng.bytes();
         Builder::from_unix_timestamp_millis(self.clock().wall_ms(), &random).into_uuid().to_string()
     }
 

@@ -13,7 +13,7 @@
 //! | context | `call`: [`Api`] and the per-call context that a handler receives |
 //! | handlers | `agent`, `operator`, `cluster`: one service each, with one file per method |
 //! | routing | `dispatch::routes` (the method table), `dispatch::dispatcher`, `dispatch::relay` |
-//! | entry points | `auth::authorizer`, `endpoints` (probes, events), `metrics::registry`, `ui` |
+//! | entry points | `auth::authorizer`, `endpoints` (probes, events), `metrics::registry`, `ui`, `local` |
 
 mod agent;
 mod auth;
@@ -24,6 +24,7 @@ mod dispatch;
 mod durations;
 mod endpoints;
 mod errors;
+mod local;
 mod metrics;
 mod operator;
 mod other_replicas;
@@ -40,6 +41,7 @@ pub use self::{
     auth::principal::is_node_secret,
     call::ProviderSource,
     endpoints::openapi::{openapi, openapi_route},
+    local::LocalApi,
 };
 pub use self::{
     auth::{

@@ -16,7 +16,8 @@ use super::{
     issue::{CommandRequest, run_all, send_all},
     maintenance,
     node_selection::NodeSelection,
-    output::{ResultLine, counted, message},
+    occupancy,
+    output::{ResultLine, counted, message, one_line_of},
 };
 
 /// Interval between event log polls for `--wait`.
@@ -30,11 +31,12 @@ const PAGE: u32 = 1_000;
 pub(crate) struct DrainArguments {
     #[command(flatten)]
     nodes: NodeSelection,
-    /// Wait until the node is drained; an explicit --timeout limits the wait
+    /// Wait until the node has no jobs, and fail if they outlast the deadline; an explicit --timeout
+    /// limits the wait
     #[arg(long)]
     wait: bool,
-    /// Time after which the drain completes even if workloads remain; 0s means no deadline
-    /// [default: 1h]
+    /// Time after which Slurm or Kubernetes evicts the remaining jobs; 0s means no deadline, and a
+    /// repeated drain keeps its own [default: 1h]
     #[arg(long, value_parser = duration::parse, value_name = "DURATION")]
     deadline: Option<Duration>,
     /// Reason to record on the node and in the event log
@@ -46,15 +48,23 @@ pub(crate) struct DrainArguments {
 
 impl DrainArguments {
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
-        let jobs = jobs_text(self.deadline)
-            + " (without a workload system, a drain neither waits for jobs nor ends them)";
+        let jobs = match self.deadline.map_or(DEFAULT_DEADLINE_MS, duration::millis) {
+            0 => "and waits for their jobs".to_owned(),
+            ms => format!(
+                "and waits for their jobs; only Slurm and Kubernetes can end those that remain after {}{}",
+                format_millis(ms),
+                if self.deadline.is_none() { " (a repeated drain keeps its deadline)" } else { "" }
+            ),
+        };
         if self.confirmation.dry_run {
             let (nodes, failures) = self.nodes.read(invocation).await?;
             invocation.printer.list(&nodes, "no nodes")?;
             let live = nodes.iter().filter(|one| one.status() != api::NodeStatus::Terminated);
+            let live: Vec<_> = live.map(|one| one.node_id.clone()).collect();
+            occupancy::print_at_stake(&live, invocation).await;
             message(&format!(
                 "without --dry-run, this drains {} at once, {jobs}; nothing was changed",
-                counted(live.count(), "node")
+                counted(live.len(), "node")
             ));
             let count = nodes.len() + failures.len();
             return Failure::of_many(failures, count);
@@ -75,8 +85,17 @@ impl DrainArguments {
         maintenance::note(accepted.len(), invocation).await;
         let mut done = Vec::new();
         for line in accepted {
-            match await_drained(&line.name, invocation).await {
-                Ok(text) => done.push(ResultLine { text, ..line }),
+            let node = &line.name;
+            match await_drained(node, invocation).await {
+                Ok(DrainEnd::Free(text)) => done.push(ResultLine { text, ..line }),
+                Ok(DrainEnd::Overdue(work)) => failures.push(
+                    Failure::refused(format!(
+                        "node {node} is not drained: the deadline has passed, and {work}"
+                    ))
+                    .help(
+                        "the drain continues; end the work on the node, and run this command again",
+                    ),
+                ),
                 Err(failure) => failures.push(failure),
             }
         }
@@ -85,12 +104,12 @@ impl DrainArguments {
     }
 }
 
-/// The warning about running jobs, shown by commands that drain a machine and then disrupt it.
-pub(crate) const UNSEEN_JOBS: &str = "without a workload system, the drain does not wait for jobs";
+/// The default of `--deadline`: one hour.
+pub(crate) const DEFAULT_DEADLINE_MS: u64 = 3_600_000;
 
-/// Describes what a drain with this `--deadline` does to the jobs of a workload system.
+/// Describes what a termination with this `--deadline` does to jobs.
 pub(crate) fn jobs_text(deadline: Option<Duration>) -> String {
-    match deadline.map_or(3_600_000, duration::millis) {
+    match deadline.map_or(DEFAULT_DEADLINE_MS, duration::millis) {
         0 => "and waits for their jobs".to_owned(),
         ms => format!("and ends the jobs that remain after {}", format_millis(ms)),
     }
@@ -110,12 +129,28 @@ pub(crate) fn drain_request(
     request
 }
 
-/// Waits for the node's drain to finish and returns the line to print.
-pub(crate) async fn await_drained(node: &str, invocation: &Invocation) -> Result<String, Failure> {
+/// How the wait for a drain ended.
+pub(crate) enum DrainEnd {
+    /// The node has no work. The text is the line to print.
+    Free(String),
+    /// The drain's deadline and the grace periods have passed. The text names the remaining work.
+    Overdue(String),
+}
+
+/// Waits until the node is free, or until its work has outlasted the drain's deadline.
+pub(crate) async fn await_drained(
+    node: &str,
+    invocation: &Invocation,
+) -> Result<DrainEnd, Failure> {
     message(&format!("node {node} is draining; waiting until it is drained"));
-    let ended = DrainWatch::new(node, invocation)?.until_finished(invocation).await?;
+    let ended = match DrainWatch::new(node, invocation)?.until_finished(invocation).await? {
+        Ok(stage) => stage,
+        Err(work) => return Ok(DrainEnd::Overdue(one_line_of(&work))),
+    };
     match ended {
-        DrainStage::Drained | DrainStage::Gone => Ok(format!("node {node} is {}", ended.name())),
+        DrainStage::Drained | DrainStage::Gone => {
+            Ok(DrainEnd::Free(format!("node {node} is {}", ended.name())))
+        }
         DrainStage::Refused | DrainStage::Canceled | DrainStage::Draining => {
             let message = format!("node {node} was not drained: the drain was {}", ended.name());
             let help = format!("run `navarch events --subject node/{node}` for details");
@@ -179,20 +214,34 @@ impl DrainWatch {
         })
     }
 
-    async fn until_finished(mut self, invocation: &Invocation) -> Result<DrainStage, Failure> {
+    /// Returns the last stage, or the work that has outlasted the deadline.
+    async fn until_finished(
+        mut self,
+        invocation: &Invocation,
+    ) -> Result<Result<DrainStage, String>, Failure> {
         loop {
             self.poll(invocation).await?;
-            if self.stage != DrainStage::Draining {
-                return Ok(self.stage);
+            if !matches!(self.stage, DrainStage::Draining | DrainStage::Drained) {
+                return Ok(Ok(self.stage));
             }
             // The drain's events may have been pruned from the event log, so the node's status is
             // checked as well.
             let node = get::fetch(invocation, &self.node).await?;
             if node.status() == api::NodeStatus::Terminated {
-                return Ok(DrainStage::Gone);
+                return Ok(Ok(DrainStage::Gone));
             }
-            if node.drained {
-                return Ok(DrainStage::Drained);
+            // Only the leader knows whether the node is free at this moment.
+            let seen = occupancy::read(std::slice::from_ref(&self.node), invocation).await?;
+            match seen.into_iter().flatten().next() {
+                Some(seen) if seen.overdue && seen.state == "busy" => {
+                    return Ok(Err(format!("it is still running {}", seen.message)));
+                }
+                Some(seen) if seen.overdue => {
+                    return Ok(Err(format!("its work is unknown: {}", seen.message)));
+                }
+                Some(seen) if seen.state != "free" => {}
+                _ if node.drained => return Ok(Ok(DrainStage::Drained)),
+                _ => {}
             }
             let waited = invocation.clock.now().since(self.started);
             if invocation.settings.timeout_given && waited >= invocation.settings.timeout {

@@ -24,6 +24,7 @@ enum Kind {
     Pool,
     Node,
     Instance,
+    Job,
 }
 
 impl Kind {
@@ -32,6 +33,7 @@ impl Kind {
             Self::Pool => "pool",
             Self::Node => "node",
             Self::Instance => "instance",
+            Self::Job => "job",
         }
     }
 }

@@ -71,6 +71,7 @@ mod names;
 mod node;
 mod node_command;
 mod node_selection;
+mod occupancy;
 mod operation;
 mod output;
 mod overview;

@@ -141,6 +141,10 @@ async fn scale(arguments: ScaleArguments, invocation: &mut Invocation) -> Result
     if !answer.warning.is_empty() {
         invocation.printer.warn(&answer.warning);
     }
+    if dry_run && !answer.surplus.is_empty() {
+        let nodes: Vec<_> = answer.surplus.iter().map(|one| one.node_id.clone()).collect();
+        crate::occupancy::print_at_stake(&nodes, invocation).await;
+    }
     let text = scaled(&pool, &answer.surplus, dry_run.then_some(nodes), answer.warning.is_empty());
     let mut value = message_value(api::PoolInfo::MESSAGE, &pool)?;
     if let (Value::Object(object), false) = (&mut value, answer.surplus.is_empty()) {

@@ -111,6 +111,7 @@ impl RepairArguments {
         done.sort_by_key(|line| places.get(&line.name).copied());
         invocation.printer.results(&done, ids.len() > 1)?;
         if dry_run && !done.is_empty() {
+            crate::occupancy::print_at_stake(&all, invocation).await;
             message(&format!("without --dry-run, this {what}; nothing was changed"));
         }
         Failure::of_many(failures, ids.len())
@@ -120,9 +121,8 @@ impl RepairArguments {
     fn summary(&self, direct: usize, planned: usize) -> String {
         let at_once = format!(
             "on {} at once, and ends any job that outlasts the drain's deadline (1h, or the pool's \
-             drain_deadline; {})",
-            counted(direct, "node"),
-            crate::drain::UNSEEN_JOBS
+             drain_deadline)",
+            counted(direct, "node")
         );
         let (action, later) =
             (self.action(), format!("on {} in a rollout", counted(planned, "node")));

@@ -28,7 +28,7 @@ pub(crate) struct TerminateArguments {
     /// Terminate immediately without draining; running workloads are lost
     #[arg(long, conflicts_with = "deadline")]
     force: bool,
-    /// Time after which the drain completes even if workloads remain; 0s means no deadline
+    /// Time after which the remaining jobs are ended; 0s means no deadline
     /// [default: 1h]
     #[arg(long, value_parser = duration::parse, value_name = "DURATION")]
     deadline: Option<Duration>,
@@ -55,17 +55,7 @@ impl TerminateArguments {
             let why = format!("cannot terminate instances: {cause}");
             return Err(Failure::refused(why).help(format!("no node was drained; {end}")));
         }
-        let what = match (self.force, counted(instances.len(), "instance")) {
-            (true, count) => format!("terminates {count} at once, and kills their jobs"),
-            (false, count) if !instances.iter().any(has_node) => {
-                format!("terminates {count} at once, without a drain")
-            }
-            (false, count) => format!(
-                "drains and terminates {count} at once, {} ({})",
-                drain::jobs_text(self.deadline),
-                drain::UNSEEN_JOBS
-            ),
-        };
+        let what = self.describe(&instances);
         let has_no_agent =
             |one: &&api::InstanceInfo| one.state() == api::InstanceState::PendingRegistration;
         for instance in instances.iter().filter(has_no_agent).filter(|_| !self.force) {
@@ -76,22 +66,32 @@ impl TerminateArguments {
         }
         if self.confirmation.dry_run {
             invocation.printer.list(&instances, "no instances")?;
+            let nodes: Vec<_> = instances
+                .iter()
+                .filter(|one| has_node(one))
+                .map(|one| one.node_id.clone())
+                .collect();
+            crate::occupancy::print_at_stake(&nodes, invocation).await;
             message(&format!("without --dry-run, this {what}; nothing was changed"));
             return Ok(());
         }
         let ids: Vec<_> = instances.iter().map(|one| one.instance_id.clone()).collect();
         self.confirmation.ask(&what, &ids).await?;
+        let began = invocation.clock.now();
         let (mut draining, mut done, mut failures) = (Vec::new(), Vec::new(), Vec::new());
         for instance in &instances {
             let reason = self.reason.as_deref().unwrap_or("an operator ran `instance terminate`");
+            // The deadline is always sent, so that an earlier drain's does not apply.
+            let deadline =
+                self.deadline.or(Some(Duration::from_millis(drain::DEFAULT_DEADLINE_MS)));
             let request =
-                drain::drain_request(&instance.node_id, self.deadline, Some(reason.to_owned()));
+                drain::drain_request(&instance.node_id, deadline, Some(reason.to_owned()));
             match self.drains(instance) {
                 true if let Err(failure) = request.send(invocation).await => failures.push(failure),
                 _ => draining.push(instance),
             }
         }
-        let ends = draining.into_iter().map(|instance| self.terminate(instance, invocation));
+        let ends = draining.into_iter().map(|instance| self.terminate(instance, began, invocation));
         for end in futures::future::join_all(ends).await {
             match end {
                 Ok(line) => done.push(line),
@@ -100,6 +100,20 @@ impl TerminateArguments {
         }
         invocation.printer.results(&done, self.instance_id.len() > 1)?;
         Failure::of_many(failures, instances.len())
+    }
+
+    /// Says what the command does to `instances` and their jobs.
+    fn describe(&self, instances: &[api::InstanceInfo]) -> String {
+        match (self.force, counted(instances.len(), "instance")) {
+            (true, count) => format!("terminates {count} at once, and kills their jobs"),
+            (false, count) if !instances.iter().any(has_node) => {
+                format!("terminates {count} at once, without a drain")
+            }
+            (false, count) => format!(
+                "drains and terminates {count} at once, {}",
+                drain::jobs_text(self.deadline)
+            ),
+        }
     }
 
     /// Fetches all selected instances before any is terminated, so that a mistyped ID changes
@@ -129,12 +143,14 @@ impl TerminateArguments {
     async fn terminate(
         &self,
         instance: &api::InstanceInfo,
+        began: navarch_host::Instant,
         invocation: &Invocation,
     ) -> Result<ResultLine, Failure> {
+        let mut after_deadline = false;
         if self.drains(instance) {
             message("keep this command running: it terminates the instance after the drain");
             let drained = drain::await_drained(&instance.node_id, invocation).await;
-            drained.map_err(|failure| match failure.kind() {
+            let end = drained.map_err(|failure| match failure.kind() {
                 FailureKind::TimedOut => failure.help(
                     "the drain continues, but the instance is not terminated when it completes; \
                      run this command again, with --force to end the jobs now, or stop the drain \
@@ -142,10 +158,31 @@ impl TerminateArguments {
                 ),
                 _ => failure,
             })?;
+            if let drain::DrainEnd::Overdue(work) = end {
+                // Another operator may have drained the node with an earlier deadline since.
+                let own_ms = self.deadline.map_or(drain::DEFAULT_DEADLINE_MS, duration::millis);
+                let waited_ms = duration::millis(invocation.clock.now().since(began));
+                if own_ms == 0 || waited_ms < own_ms {
+                    let why = format!(
+                        "instance {} was not terminated: another drain has changed the deadline, and {work}",
+                        instance.instance_id
+                    );
+                    return Err(Failure::refused(why).help("run this command again"));
+                }
+                message(&format!(
+                    "the deadline of node {} has passed, and {work}",
+                    instance.node_id
+                ));
+                after_deadline = true;
+            }
         }
         let (id, reason) = (instance.instance_id.clone(), self.reason.clone().unwrap_or_default());
-        let request =
-            api::TerminateInstanceRequest { instance_id: id.clone(), reason, force: self.force };
+        let request = api::TerminateInstanceRequest {
+            instance_id: id.clone(),
+            reason,
+            force: self.force,
+            after_deadline,
+        };
         let answer = invocation
             .call::<TerminateInstance>(&format!("terminate instance {id}"), request)
             .await?;

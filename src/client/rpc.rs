@@ -108,6 +108,7 @@ methods! {
         EndAdoption(EndAdoptionRequest) -> EndAdoptionResponse: true, false;
         TerminateInstance(TerminateInstanceRequest) -> TerminateInstanceResponse: true, false;
         TerminateOrphans(TerminateOrphansRequest) -> TerminateOrphansResponse: true, false;
+        GetOccupancy(GetOccupancyRequest) -> GetOccupancyResponse: false, false;
         AdoptInstance(AdoptInstanceRequest) -> AdoptInstanceResponse: true, false;
         ListInstanceTypes(ListInstanceTypesRequest) -> ListInstanceTypesResponse: false, true;
         CheckProvider(CheckProviderRequest) -> CheckProviderResponse: false, true;

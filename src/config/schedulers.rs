@@ -7,8 +7,16 @@ use super::{
 
 pub(super) const SLURM_KEYS: [&str; 4] = ["url", "user", "jwt_key_file", "token_env"];
 pub(super) const KUBERNETES_KEYS: [&str; 2] = ["kubeconfig", "context"];
-pub(super) const WORKLOAD_KEYS: [&str; 4] =
-    ["partition", "node_labels", "drain_deadline", "join_timeout"];
+pub(super) const WORKLOAD_KEYS: [&str; 6] = [
+    "partition",
+    "node_labels",
+    "drain_deadline",
+    "fatal_deadline",
+    "ignore_gpu_processes",
+    "join_timeout",
+];
+/// The value of `fatal_deadline` that turns early evictions off.
+const OFF: &str = "off";
 
 /// Reads the Slurm or Kubernetes connection settings from a notifier block.
 pub(super) fn read(block: &Section<'_>, spec: &mut NotifierSpec) {
@@ -74,7 +82,21 @@ fn read_slurm(slurm: &Section<'_>) -> SlurmSpec {
 /// Reads a pool's `workload` block, which selects the workloads that run on its machines.
 pub(super) fn read_workload(pool: &Section<'_>) -> Option<Workload> {
     let block = pool.section("workload", &WORKLOAD_KEYS)?;
+    let fatal = block.text("fatal_deadline");
+    let keeps_dead_jobs = fatal.as_deref() == Some(OFF);
+    let fatal = fatal.filter(|_| !keeps_dead_jobs).map(|text| {
+        let parsed = crate::parse_duration(&text).ok().filter(|one| one.as_millis() > 0);
+        let ms = parsed.and_then(|one| u64::try_from(one.as_millis()).ok());
+        if ms.is_none() {
+            let remedy = "use a duration greater than zero, such as `30s`, or `off`";
+            block.problem("fatal_deadline", format!("{text:?} is not valid; {remedy}"));
+        }
+        ms
+    });
     Some(Workload {
+        fatal_deadline_ms: fatal.flatten().unwrap_or(0),
+        keeps_dead_jobs,
+        ignores_gpu_processes: block.flag("ignore_gpu_processes").unwrap_or(false),
         partition: block.text("partition").unwrap_or_default(),
         node_labels: block.text_map("node_labels").into_iter().collect(),
         drain_deadline_ms: block.duration_ms("drain_deadline", Zero::Refused).unwrap_or(0),
@@ -102,5 +124,17 @@ pub(super) fn add_workload_leaves(leaves: &mut Leaves, path: &str, workload: &Wo
     }
     let duration = |ms: u64| if ms == 0 { String::new() } else { format_millis(ms) };
     leaves.put(format!("{path}.drain_deadline"), duration(workload.drain_deadline_ms));
+    leaves.put(format!("{path}.fatal_deadline"), fatal_deadline(workload));
+    let ignores = if workload.ignores_gpu_processes { "true" } else { "" };
+    leaves.put(format!("{path}.ignore_gpu_processes"), ignores);
     leaves.put(format!("{path}.join_timeout"), duration(workload.join_timeout_ms));
+}
+
+/// Formats `fatal_deadline`. The text is empty for the default.
+pub(super) fn fatal_deadline(workload: &Workload) -> String {
+    match workload.fatal_deadline_ms {
+        0 if workload.keeps_dead_jobs => OFF.to_owned(),
+        0 => String::new(),
+        ms => format_millis(ms),
+    }
 }

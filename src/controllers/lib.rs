@@ -99,11 +99,7 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
     let ControllerParts { liveness, providers, metrics, autoscalers, notifiers, observers } = parts;
     let (busy_keys, unresolved_launches, missing_instances) =
         (BusyKeys::default(), UnresolvedLaunches::default(), MissingInstances::default());
-    let (set_ups, schedulers) = (SetUps::default(), Schedulers::default());
-    let polled = schedulers.clone();
-    liveness
-        .scheduler_work()
-        .set(Arc::new(move |fleet, node, now| polled.is_busy(fleet, node, now)));
+    let (set_ups, schedulers) = (SetUps::default(), Schedulers::new(Arc::clone(liveness)));
     let bootstrapper = providers.ssh().map(|ssh| -> Box<dyn Controller> {
         Box::new(
             Bootstrapper::new(Arc::clone(providers), Arc::clone(ssh), set_ups.clone())
@@ -115,6 +111,11 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
             scheduler_nodes::SchedulerNodes::new(Arc::clone(notifiers), schedulers.clone())
                 .with_rng(providers.rng().clone()),
         ),
+        Box::new(notify::drainer::Drainer::new(
+            Arc::clone(notifiers),
+            Arc::clone(liveness),
+            busy_keys.clone(),
+        )),
         Box::new(
             scaling::autoscaler::Autoscaler::new(Arc::clone(metrics), autoscalers.clone())
                 .with_schedulers(schedulers.clone()),
@@ -128,7 +129,7 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
             scaling::scale_down::ScaleDown::new(Arc::clone(liveness))
                 .with_schedulers(schedulers.clone()),
         ),
-        Box::new(cleanup::terminator::Terminator::new(Arc::clone(providers))),
+        Box::new(cleanup::terminator::Terminator::new(Arc::clone(providers), schedulers.clone())),
         Box::new(
             StaleInstances::new(Arc::clone(liveness), Arc::clone(providers))
                 .aware_of(set_ups)
@@ -156,15 +157,17 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
             missing_instances: missing_instances.clone(),
             schedulers: schedulers.clone(),
         }),
-        Box::new(operations::host_repairs::HostRepairs::new(Arc::clone(providers))),
-        Box::new(operations::restarter::Restarter::new(Arc::clone(providers))),
+        Box::new(operations::host_repairs::HostRepairs::new(
+            Arc::clone(providers),
+            schedulers.clone(),
+        )),
+        Box::new(operations::restarter::Restarter::new(Arc::clone(providers), schedulers.clone())),
         Box::new(
             cleanup::orphans::Orphans::new(Arc::clone(liveness), Arc::clone(providers))
                 .with_unresolved_launches(unresolved_launches)
                 .with_missing_instances(missing_instances)
                 .with_schedulers(schedulers.clone()),
         ),
-        Box::new(notify::drainer::Drainer::new(Arc::clone(notifiers), busy_keys.clone())),
         Box::new(notify::cordon_notifier::CordonNotifier::new(Arc::clone(notifiers), busy_keys)),
         Box::new(notify::observer_dispatcher::ObserverDispatcher::new(
             observers.clone(),
@@ -175,6 +178,7 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
         Box::new(navarch_store::LevelController),
         Box::new(
             notify::alerts::Alerts::default()
+                .with_source(Box::new(operations::waits::Waits(schedulers.clone())))
                 .with_source(Box::new(schedulers))
                 .with_source(Box::new(Arc::clone(&providers.counts)))
                 .with_source(Box::new(cleanup::orphans_limit::OrphanAlerts(Arc::clone(liveness)))),

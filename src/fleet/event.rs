@@ -233,6 +233,14 @@ event_kinds! {
     CheckStarted = "check-started";
     /// An active health check finished on a set of nodes.
     CheckFinished = "check-finished";
+    /// A job was on a node when a fault was reported.
+    JobHit = "job-hit";
+    /// Navarch requested the signal that a job had asked for.
+    JobSignaled = "job-signaled";
+    /// Navarch asked the scheduler to evict or requeue a job.
+    JobEvicted = "job-evicted";
+    /// Navarch reset, restarted or terminated a machine that still had a job.
+    JobEnded = "job-ended";
 }
 
 /// The object of a fleet event. Its string form is the `subject` field on the wire.

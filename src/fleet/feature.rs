@@ -76,6 +76,13 @@ pub enum Feature {
     Readmission,
     /// A machine without a recorded price counts at the configured one.
     ConfiguredPrices,
+    /// A step that can end work needs a recent observation or its operation's own deadline.
+    Occupancy,
+    /// The records of jobs that were hit by a fault, signaled or ended.
+    JobRecords,
+    /// The owner of a cordon, whether a program has started and the name of a preflight check are
+    /// fields, and are not read from messages.
+    TypedReasons,
 }
 
 impl Feature {
@@ -114,7 +121,13 @@ impl Feature {
             | Self::SchedulerReadiness
             | Self::PoolDemand
             | Self::RetiringNotifier => 2,
-            Self::Serving | Self::LastingHolds | Self::Readmission | Self::ConfiguredPrices => 3,
+            Self::Serving
+            | Self::LastingHolds
+            | Self::Readmission
+            | Self::ConfiguredPrices
+            | Self::Occupancy
+            | Self::JobRecords
+            | Self::TypedReasons => 3,
         }
     }
 

@@ -8,7 +8,7 @@
 
 use navarch_proto::fleet::{
     ApplyFleetSpec, Autoscaling, BreakerScope::Domain, FailureKind, PoolProvider, PoolSpec,
-    ProviderSpec, RecordVerdict, RegisterNode, autoscaling::Strategy, proposal::Kind,
+    ProviderSpec, RecordVerdict, RegisterNode, Witness, autoscaling::Strategy, proposal::Kind,
 };
 
 use crate::machine_settings::LAUNCH_OPTIONS;
@@ -29,6 +29,15 @@ pub const HIGHEST_LEVEL: u32 = 3;
 pub fn required_level(kind: &Kind) -> u32 {
     match kind {
         Kind::RecordSchedulerNodes(seen) if !seen.joined.is_empty() => 3,
+        Kind::RecordJobs(_) | Kind::ReopenDrain(_) => 3,
+        Kind::AcknowledgeCommand(answer) if answer.program_started => 3,
+        Kind::AdvanceOperation(one)
+            if one.observed_ms > 0 || !one.jobs.is_empty() || one.witness() == Witness::Dead =>
+        {
+            3
+        }
+        Kind::TerminateInstance(one) if one.witness != 0 || !one.jobs.is_empty() => 3,
+        Kind::ApplyFleetSpec(apply) if has_level_three_setting(apply) => 3,
         Kind::AdoptMachine(adopt) if adopt.by_operator => 2,
         Kind::CreateToken(create) if create.sign_in.is_some() => 2,
         Kind::ApplyFleetSpec(apply) if apply.if_unchanged || !apply.reason.is_empty() => 2,
@@ -156,6 +165,13 @@ fn names_action(verdict: &RecordVerdict) -> bool {
     verdict.deciding_event.iter().chain(others).any(|event| {
         !event.action.is_empty() || !event.requested_by.is_empty() || event.leaves_at.is_some()
     })
+}
+
+fn has_level_three_setting(apply: &ApplyFleetSpec) -> bool {
+    let pools = apply.spec.iter().flat_map(|spec| &spec.pools);
+    pools
+        .filter_map(|pool| pool.workload.as_ref())
+        .any(|one| one.fatal_deadline_ms > 0 || one.keeps_dead_jobs || one.ignores_gpu_processes)
 }
 
 fn has_level_two_setting(apply: &ApplyFleetSpec) -> bool {

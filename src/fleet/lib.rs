@@ -59,6 +59,7 @@ mod location;
 mod machine_facts;
 mod machine_settings;
 mod model;
+mod occupancy;
 mod outages;
 mod outcome;
 mod prices;
@@ -94,9 +95,10 @@ pub use ids::{
 pub use level::{HIGHEST_LEVEL, LOWEST_LEVEL, needs_demand, required_level};
 pub use lifecycle::{
     ACTIVE_CHECKS_LABEL, AGENT_LABEL, AWAIT_IDLE, Cause, Condition, ConditionClass,
-    ConditionSource, Denial, DrainRequest, FinishedStep, Gate, GateRule, LIFECYCLE_LEVEL, Member,
-    MemberState, NEAR_MS, Operation, OperationId, OperationState, OperatorHold, PROGRAMS_LABEL,
-    Permit, Readiness, Rollout, RolloutId, RolloutLoad, RolloutState, Step, StepResult, sweep_name,
+    ConditionSource, Denial, DrainRequest, FinishedStep, Gate, GateRule, HoldOwner,
+    LIFECYCLE_LEVEL, Member, MemberState, NEAR_MS, Operation, OperationId, OperationState,
+    OperatorHold, PROGRAMS_LABEL, Permit, Readiness, Rollout, RolloutId, RolloutLoad, RolloutState,
+    Step, StepResult, sweep_name,
 };
 pub use location::{
     Domain, GUIDS_LABEL, LocationSource, NVLINK_LABEL, TOPOLOGY_LABEL, check_domain_name,
@@ -113,6 +115,11 @@ pub use model::{
     OrderedLocation, POOL_LABEL, Pool, PoolCounts, PoolMetrics, QuarantinedGpu, RememberedEvent,
     ReportedValue, RuleNotice, RuleNoticeKey, SchedulerStatus, SchedulingState, SpendingKey, Token,
     Zone, role_word,
+};
+#[doc(hidden)]
+pub use occupancy::{
+    AgentTestimony, Clearance, FRESH_MS, GPU_PROCESSES_LABEL, IDLE_AFTER_SECONDS, JobRule,
+    Observed, Occupancy, Permission, Testimony, describe_job, describe_jobs, describe_outcome,
 };
 pub use outcome::{Applied, ApplyFault};
 #[doc(hidden)]

@@ -176,3 +176,7 @@ pub const MAX_RUN_MESSAGE_BYTES: usize = 256;
 pub const LONGEST_SWEEP_MS: u64 = 7 * 24 * 3_600 * 1000;
 /// Maximum finished check sweeps retained. Manual and automatic sweeps are limited separately.
 pub const MAX_FINISHED_SWEEPS: usize = 50;
+/// Maximum number of stored job records. The oldest are deleted first.
+pub const MAX_JOB_RECORDS: usize = 10_000;
+/// Maximum number of jobs of one node in a log entry.
+pub const MAX_JOBS_PER_ENTRY: usize = 256;

@@ -2,7 +2,8 @@
 //!
 //! The leader records which nodes their scheduler cannot use. It does so for the nodes that must
 //! join the scheduler, which are repaired or replaced if they do not, and for the nodes that have
-//! joined it before, which only stop counting as [serving](FleetState::is_serving).
+//! joined it before, which only stop counting as [serving](FleetState::is_serving). A replacement
+//! must join if the node that it replaces had.
 
 use std::sync::Arc;
 
@@ -32,6 +33,11 @@ impl Node {
     /// to change.
     pub(crate) fn unusable_for_good(&self) -> Option<&NotReady> {
         self.unusable().filter(|one| one.verdict() != Verdict::Unspecified)
+    }
+
+    /// Returns whether the node is new, and its scheduler has not been able to use it yet.
+    pub(crate) fn is_joining(&self) -> bool {
+        self.unusable().is_some_and(|one| one.is_joining)
     }
 
     /// Returns whether the node's scheduler could ever use it, or the node that it replaces.
@@ -75,8 +81,7 @@ impl FleetState {
     /// that it replaces had.
     pub fn join_timeout_ms(&self, node: &Node) -> Option<u64> {
         let spec = self.pool_spec(self.instance_of(node)?.pool.as_str())?;
-        let must_follow =
-            node.joined_scheduler && node.unusable().is_some_and(|one| one.is_joining);
+        let must_follow = node.joined_scheduler && node.is_joining();
         let must_join = spec.workload.is_some() || scales_by_demand(spec) || must_follow;
         (must_join && self.supports(Feature::SchedulerReadiness) && self.has_scheduler(node))
             .then(|| self.scheduler_wait_ms(node))
@@ -123,9 +128,7 @@ impl FleetState {
     /// Returns whether a pool has a new machine that has not joined its scheduler yet.
     pub(crate) fn has_joining_node(&self, pool: &PoolName) -> bool {
         self.nodes.withheld().chain(self.inactive_nodes()).any(|node| {
-            node.pool.as_ref() == Some(pool)
-                && !self.is_leaving(node)
-                && node.unusable().is_some_and(|one| one.is_joining)
+            node.pool.as_ref() == Some(pool) && !self.is_leaving(node) && node.is_joining()
         })
     }
 }

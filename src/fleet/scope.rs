@@ -93,6 +93,7 @@ impl FleetState {
             gpu_records: self.gpu_records.clone(),
             journal: self.journal.clone(),
             audit: self.audit.clone(),
+            jobs: self.jobs.within(scope),
             ..Self::default()
         };
         for pool in scope.pools() {
@@ -108,14 +109,7 @@ impl FleetState {
                 within.alerts.insert(Arc::clone(key), Arc::clone(alert));
             }
         }
-        let is_visible =
-            |one: &&Arc<Operation>| one.pool.as_ref().is_some_and(|pool| scope.has(pool.as_str()));
-        let finished = self.finished_operations().filter(is_visible);
-        within.finished_operations = finished.map(|one| (one.id, Arc::clone(one))).collect();
-        let rollouts = self.rollouts().filter(|one| scope.has_rollout(one));
-        within.rollouts = rollouts.map(|one| (one.id, Arc::clone(one))).collect();
-        let sweeps = self.sweeps().filter(|one| scope.has(&one.pool));
-        within.sweeps = sweeps.map(|one| (one.id, Arc::clone(one))).collect();
+        self.copy_operations(scope, &mut within);
         within.backoffs = self.backoffs_caused_by(&within);
         for (uuid, quarantine) in &self.given_up_gpus {
             if self.pool_of_gpu(uuid).is_some_and(|pool| scope.has(pool.as_str())) {
@@ -135,6 +129,18 @@ impl FleetState {
             }
         }
         within
+    }
+
+    /// Copies the finished operations, the rollouts and the sweeps that `scope` covers.
+    fn copy_operations(&self, scope: &Scope, into: &mut Self) {
+        let is_visible =
+            |one: &&Arc<Operation>| one.pool.as_ref().is_some_and(|pool| scope.has(pool.as_str()));
+        let finished = self.finished_operations().filter(is_visible);
+        into.finished_operations = finished.map(|one| (one.id, Arc::clone(one))).collect();
+        let rollouts = self.rollouts().filter(|one| scope.has_rollout(one));
+        into.rollouts = rollouts.map(|one| (one.id, Arc::clone(one))).collect();
+        let sweeps = self.sweeps().filter(|one| scope.has(&one.pool));
+        into.sweeps = sweeps.map(|one| (one.id, Arc::clone(one))).collect();
     }
 
     fn copy_pool(&self, name: &PoolName, into: &mut Self) {

@@ -77,7 +77,7 @@ impl FleetState {
             };
             !node.wants_attention()
                 && !self.is_in_outage(node)
-                && (!self.needs_cover(node) || is_joining(node))
+                && (!self.needs_cover(node) || may_still_join(node))
                 && lacking.as_ref().is_none_or(is_lacking)
         }
     }
@@ -262,8 +262,8 @@ impl FleetState {
 }
 
 /// Returns whether the node is new, and its scheduler may still start to use it.
-fn is_joining(node: &Node) -> bool {
-    node.unusable().is_some_and(|one| one.is_joining) && node.unusable_for_good().is_none()
+fn may_still_join(node: &Node) -> bool {
+    node.is_joining() && node.unusable_for_good().is_none()
 }
 
 /// Formats a one-line summary of the cost and benefit of a pool's spares.

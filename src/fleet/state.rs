@@ -25,7 +25,7 @@ use crate::{
     outcome::{Applied, ApplyFault, Refusal},
     proposal,
     settings::default_settings,
-    table::{CommandTable, GpuRecordTable, HistoryTable, InstanceTable, NodeTable},
+    table::{CommandTable, GpuRecordTable, HistoryTable, InstanceTable, JobTable, NodeTable},
     text::SharedTexts,
     time::LogTime,
     wording::wording,
@@ -110,6 +110,8 @@ pub struct FleetState {
     /// The ID of the most recently created health check sweep.
     pub(crate) last_sweep: u64,
     pub(crate) sweeps: OrdMap<u64, Arc<Sweep>>,
+    /// What happened to jobs. Empty below feature level 3.
+    pub(crate) jobs: JobTable,
     pub(crate) texts: SharedTexts,
 }
 
@@ -153,6 +155,7 @@ impl Default for FleetState {
             rollouts: OrdMap::new(),
             last_sweep: 0,
             sweeps: OrdMap::new(),
+            jobs: JobTable::default(),
             texts: SharedTexts::default(),
         }
     }

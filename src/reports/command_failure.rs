@@ -16,6 +16,9 @@ const AGENT_ERRORS: [&str; 11] = [
     "called off: ",
 ];
 
+/// The prefixes of an agent's errors for a command that the end of the agent interrupted.
+const INTERRUPTIONS: [&str; 2] = ["the agent exited", "the agent was stopped"];
+
 /// Phrases that follow a program or socket path in an agent's error if a command could not run.
 const PATH_ERRORS: [&str; 3] =
     [" ran longer than ", " cannot be asked: ", " did not answer within "];
@@ -62,6 +65,12 @@ pub fn could_not_run(error: &str, output: &str) -> bool {
         || (error.starts_with('/') && PATH_ERRORS.iter().any(|text| error.contains(text)))
 }
 
+/// Returns whether the error of a command that could not run shows that its program had started.
+pub fn program_started(error: &str) -> bool {
+    ["exit status", "signal"].iter().any(|prefix| number_after(error, prefix).is_some())
+        || INTERRUPTIONS.iter().any(|prefix| error.starts_with(prefix))
+}
+
 /// Returns whether a rollout's program is retried after it could not run. A program that started
 /// may have changed the machine, so it is retried only if it exits with `EX_TEMPFAIL`, or was
 /// stopped with `SIGTERM` as systemd does when it restarts the agent.
@@ -94,6 +103,19 @@ mod tests {
             ("/usr/bin/x ran longer than 600s and was killed", false),
         ] {
             assert_eq!(program_is_retried(error), is_retried, "{error}");
+        }
+    }
+
+    #[test]
+    fn program_has_started_only_if_it_exited_or_its_agent_ended() {
+        for (error, has_started) in [
+            ("exit status: 75", true),
+            ("signal: 15 (SIGTERM)", true),
+            ("the agent was stopped while running this command", true),
+            ("cannot start /usr/bin/x: No such file or directory", false),
+            ("not begun, because it could not be remembered", false),
+        ] {
+            assert_eq!(program_started(error), has_started, "{error}");
         }
     }
 

@@ -5,6 +5,7 @@ pub mod check_output;
 pub mod command_failure;
 pub mod dcgm;
 pub mod driver_report;
+pub mod idle_wait;
 pub mod machine_checks;
 
 /// Name of the event metric that holds the ID of an earlier event about the same fault. The health

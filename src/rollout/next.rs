@@ -66,14 +66,11 @@ impl<'a> Queue<'a> {
         queue.ready.sort_by_cached_key(|node| {
             let domain = node.nearest_domain();
             let is_new = domain.is_some_and(|domain| !begun.contains(&domain));
-            (!is_retry(rollout, node), node.unusable().is_none(), is_new, domain, rank(node))
+            let is_retry = fleet.is_held_by_rollout(node, rollout);
+            (!is_retry, node.unusable().is_none(), is_new, domain, rank(node))
         });
         queue
     }
-}
-
-fn is_retry(rollout: &Rollout, node: &Node) -> bool {
-    rollout.member(node.id.as_str()).is_some_and(|member| node.is_held_for(member))
 }
 
 /// Returns the rollout's next proposal, or else the reason why its pending nodes are waiting. The

@@ -130,19 +130,22 @@ fn job_notes(
             && !fleet.has_workload_system(node)
             && !node.has_current_agent()
     };
-    if let busy @ 1.. = how_many(&|node| is_busy(node) == Some(true) && !is_blind(node)) {
-        let deadline = navarch_config::format_millis(rollout.spec.drain_deadline_ms);
-        notes.push(match rollout.spec.drain_deadline_ms {
-            0 => format!(
+    let deadline = navarch_config::format_millis(rollout.spec.drain_deadline_ms);
+    for (state, jobs) in [(Some(true), "the jobs"), (None, "any jobs")] {
+        let count = how_many(&|node| is_busy(node) == state && !is_blind(node));
+        match (count, rollout.spec.drain_deadline_ms) {
+            (0, _) => {}
+            (_, 0) if state.is_none() => {}
+            (_, 0) => notes.push(format!(
                 "the rollout waits for the jobs on {} to finish, with no deadline",
-                nodes(busy)
-            ),
-            _ => format!(
-                "the jobs on {} are terminated if they are still running {deadline} after the \
-                 drain starts",
-                nodes(busy)
-            ),
-        });
+                nodes(count)
+            )),
+            _ => notes.push(format!(
+                "{jobs} on {} are terminated if they are still running {deadline} after the drain \
+                 starts",
+                nodes(count)
+            )),
+        }
     }
     if let blind @ 1.. = how_many(&is_blind) {
         notes.push(format!(

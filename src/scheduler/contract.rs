@@ -1,9 +1,9 @@
-use std::{collections::BTreeMap, fmt, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
 use async_trait::async_trait;
 use navarch_proto::fleet::NodeShape;
 
-use super::{FinishedWork, Resources, SchedulerError, WaitingWork};
+use super::{FinishedWork, Resources, SchedulerError, WaitingWork, Work};
 
 /// The prefix of the cordon reasons that Navarch sets. Navarch never changes a reason that an
 /// administrator has set.
@@ -59,6 +59,44 @@ pub trait Scheduler: Send + Sync {
     /// Returns an error if the eviction is blocked or the request fails.
     async fn evict(&self, node: &str, eviction: Eviction) -> Result<(), SchedulerError>;
 
+    /// Returns whether [`Self::end`] ends only the given job, and not all jobs of its node.
+    fn ends_single_jobs(&self) -> bool {
+        false
+    }
+
+    /// Ends one job on a cordoned node.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the eviction is blocked or the request fails.
+    async fn end(&self, node: &str, _job: &Work, _ending: Ending) -> Result<(), SchedulerError> {
+        self.evict(node, Eviction::Everything).await
+    }
+
+    /// Sends a job the signal that it has asked for, if any. Unlike other calls, this one must not
+    /// be repeated.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the job may not have received the signal.
+    async fn signal(&self, _job: &Work) -> Result<(), SchedulerError> {
+        Ok(())
+    }
+
+    /// Leaves a message where the job's owner looks for one. `topic` is one word in camel case.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the scheduler may not have stored the message.
+    async fn notify_owner(
+        &self,
+        _job: &Work,
+        _topic: &str,
+        _text: &str,
+    ) -> Result<(), SchedulerError> {
+        Ok(())
+    }
+
     /// Removes a node whose machine no longer exists. Removing an unknown node succeeds.
     ///
     /// # Errors
@@ -106,8 +144,23 @@ pub trait Scheduler: Send + Sync {
 pub enum Eviction {
     /// Evicts only work that restarts elsewhere automatically. Other work may finish.
     Graceful,
-    /// Evicts all work, because the drain deadline has passed.
+    /// Evicts all work, because the drain deadline has passed. Work that has
+    /// [returned](Work::has_returned) stays.
     Everything,
+}
+
+/// Why one job is ended.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Ending {
+    /// The job's time on the node is over. It gets its grace period, and nothing can veto that.
+    Overdue,
+    /// A fault has stopped the job. It gets a short grace period, and the scheduler may refuse.
+    Dead,
+}
+
+impl Ending {
+    /// The grace period of a dead job, in milliseconds. It cannot save the state of its GPUs.
+    pub const DEAD_GRACE_MS: u64 = 10_000;
 }
 
 /// A scheduler's state at one point in time.
@@ -177,30 +230,4 @@ pub struct SchedulerNode {
     pub used_by_services: Resources,
     /// The work that is running or terminating on the node, excluding per-node daemons.
     pub work: Vec<Work>,
-}
-
-/// A Slurm job or Kubernetes Pod that runs on a node.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Work {
-    /// The kind and ID of the work, such as `job 17`.
-    pub id: String,
-    /// The owner of the work. It may be empty.
-    pub user: String,
-    /// The name of the work. It may be empty.
-    pub name: String,
-    /// The latest time at which the work will finish, in milliseconds since the Unix epoch, if
-    /// known.
-    pub ends_by_ms: Option<u64>,
-}
-
-impl fmt::Display for Work {
-    /// Formats the work like `job 17 (ann, train.sh)`.
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(&self.id)?;
-        match (self.user.as_str(), self.name.as_str()) {
-            ("", "") => Ok(()),
-            ("", one) | (one, "") => write!(formatter, " ({one})"),
-            (user, name) => write!(formatter, " ({user}, {name})"),
-        }
-    }
 }

@@ -2,7 +2,8 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `contract` | the [`Scheduler`] trait and its results: [`Snapshot`], [`SchedulerNode`], [`Work`] |
+//! | `contract` | the [`Scheduler`] trait and its results: [`Snapshot`], [`SchedulerNode`] |
+//! | `work` | [`Work`]: a running job or Pod, and how it wants to be ended |
 //! | `waiting` | [`WaitingWork`]: what pending work requires |
 //! | `shape` | [`learn`]: what the scheduler can place on a pool's nodes |
 //! | `fit` | whether pending work fits a pool |
@@ -34,9 +35,10 @@ mod packing;
 mod shape;
 pub mod slurm;
 mod waiting;
+mod work;
 
 pub use self::{
-    contract::{Eviction, OWN_REASON, Scheduler, SchedulerNode, Snapshot, Work},
+    contract::{Ending, Eviction, OWN_REASON, Scheduler, SchedulerNode, Snapshot},
     demand::{Demand, demands},
     error::SchedulerError,
     finished::{FinishedWork, WorkResult, count_results},
@@ -44,4 +46,5 @@ pub use self::{
     idle_check::IdleCheck,
     shape::learn,
     waiting::{Gang, Operator, Quota, Requirement, Resources, Toleration, WaitingWork},
+    work::{Owner, Signal, Work},
 };

@@ -8,10 +8,10 @@ use navarch_fleet::{NodeCommand, REPAIR_LABEL, RepairAction};
 use navarch_host::SharedRng;
 use navarch_proto::{
     api::{
-        CommandResult, GpuInfo, GpuMetrics, NodeMetadata, NodeMetrics, RegisterNodeRequest,
-        ReportHealthRequest,
+        AckCommandRequest, CommandResult, GpuInfo, GpuMetrics, NodeMetadata, NodeMetrics,
+        RegisterNodeRequest, ReportHealthRequest,
     },
-    fleet::{AcknowledgeCommand, Settings, proposal::Kind},
+    fleet::Settings,
 };
 use navarch_provider::{
     Machine,
@@ -144,6 +144,17 @@ impl Agents {
         for (id, agent) in self.lock().iter_mut() {
             agent.idle = !busy.contains(id.as_str()) && agent.pool() == pool;
         }
+    }
+
+    /// Describes each running machine of a pool. The flag says whether the machine responds.
+    pub(super) fn map_machines<T>(
+        &self,
+        pool: &str,
+        describe: impl Fn(&Machine, bool) -> T,
+    ) -> Vec<T> {
+        let agents = self.lock();
+        let running = agents.values().filter(|one| one.pool() == pool && !one.stop.is_cancelled());
+        running.map(|agent| describe(&agent.machine, !agent.silent)).collect()
     }
 
     /// Returns whether any silent or faulty node matches the predicate.
@@ -281,16 +292,15 @@ impl Agent {
     }
 }
 
-/// Returns an agent's acknowledgment of a command, and the agent's actor name.
-pub(super) fn acknowledgement(command: &NodeCommand, succeeded: bool) -> (Kind, String) {
+/// Returns an agent's acknowledgment of a command.
+pub(super) fn acknowledgement(command: &NodeCommand, succeeded: bool) -> AckCommandRequest {
     let result = if succeeded { CommandResult::Succeeded } else { CommandResult::Failed };
-    let answer = AcknowledgeCommand {
+    AckCommandRequest {
         node_id: command.node_id.to_string(),
         command_id: command.id.to_string(),
         result: result.into(),
-        ..AcknowledgeCommand::default()
-    };
-    (Kind::AcknowledgeCommand(answer), format!("agent:{}", command.node_id))
+        ..AckCommandRequest::default()
+    }
 }
 
 /// Starts a simulated agent for each new machine.

@@ -39,8 +39,7 @@ pub mod refused_agents;
 #[doc(hidden)]
 pub mod refused_connections;
 #[doc(hidden)]
-pub mod scheduler_work;
-mod session_clock;
+pub mod session_clock;
 #[doc(hidden)]
 pub mod silence;
 mod snapshot_file;
@@ -48,6 +47,7 @@ mod snapshot_file;
 #[allow(clippy::unwrap_used, clippy::expect_used, reason = "a test fails by panicking")]
 pub mod testing;
 mod throttled_views;
+mod witnesses;
 
 use std::{sync::Arc, time::Duration};
 

@@ -16,7 +16,7 @@ use navarch_proto::{
 
 use crate::{
     held_orphans::HeldOrphans, refused_agents::RefusedAgents,
-    refused_connections::RefusedConnections, scheduler_work::SchedulerWork,
+    refused_connections::RefusedConnections, witnesses::Witnesses,
 };
 
 /// Maximum number of heartbeats batched into one Raft log entry, which amounts to about 200 KiB.
@@ -39,7 +39,7 @@ pub struct Liveness {
     held_orphans: HeldOrphans,
     refused_agents: RefusedAgents,
     refused_connections: RefusedConnections,
-    scheduler_work: SchedulerWork,
+    witnesses: Witnesses,
 }
 
 #[derive(Debug, Default)]
@@ -108,6 +108,7 @@ impl Liveness {
         drop(old);
         self.held_orphans.retain(|_| false);
         self.refused_connections.reset();
+        self.witnesses.clear();
     }
 
     /// Returns the orphaned machines whose termination needs an operator's approval.
@@ -116,22 +117,10 @@ impl Liveness {
         &self.held_orphans
     }
 
-    /// Returns the handle for querying whether a node's workload scheduler reports jobs on it.
+    /// Returns the last answers of the nodes' workload systems and agents.
     #[doc(hidden)]
-    pub fn scheduler_work(&self) -> &SchedulerWork {
-        &self.scheduler_work
-    }
-
-    /// Returns whether a node is busy according to its scheduler, or else according to the GPU
-    /// utilization in its last heartbeat, unless the node is silent. Returns `None` if neither is
-    /// known.
-    #[doc(hidden)]
-    pub fn is_busy(&self, fleet: &FleetState, node: &Node, now_ms: u64) -> Option<bool> {
-        let by_gpus = || {
-            let is_busy = self.last_seen(fleet, node.number)?.utilization? > 0;
-            (!self.is_silent(fleet, node, LogTime::from_ms(now_ms))).then_some(is_busy)
-        };
-        self.scheduler_work.is_busy(fleet, node, now_ms).or_else(by_gpus)
+    pub fn witnesses(&self) -> &Witnesses {
+        &self.witnesses
     }
 
     /// Returns the nodes whose agent this replica rejected because it lacked the node's secret.
@@ -199,6 +188,7 @@ impl Liveness {
             old.filter(|(number, _)| fleet.node_by_number(NodeNumber(**number)).is_none())
         {
             self.lock().heartbeats.remove(number);
+            self.witnesses.forget(NodeNumber(*number));
         }
     }
 

@@ -10,11 +10,12 @@ use std::{
 };
 
 use bytes::Bytes;
-use futures::FutureExt as _;
+use futures::{FutureExt as _, future::BoxFuture};
+use navarch_api::LocalApi;
 use navarch_cluster::{ApplyFault, InstallError, ReplicaId, StateMachine, StateSnapshot};
 use navarch_controllers::{ControllerParts, Notifiers, Providers};
 use navarch_fleet::FleetState;
-use navarch_host::{Clock, FakeClock, SharedRng};
+use navarch_host::{Clock, FakeClock, SharedRng, Spawner, TaskHandle};
 use navarch_notify::{NotificationTargets, Observers};
 use navarch_proto::fleet::{
     ApplyFleetSpec, BeginAdoption, OpenSession, SetLevel, TerminateInstance, proposal::Kind,
@@ -41,13 +42,14 @@ pub(crate) const CLUSTER: &str = "swarm";
 /// The name of the feature level controller. It does not run, because scenarios set the level.
 const LEVEL_CONTROLLER: &str = "level";
 
-/// The real state machine and controllers. The controllers run in a fixed order whenever
+/// The real state machine, API handlers and controllers. The controllers run in a fixed order whenever
 /// [`ControlPlane::reconcile`] is called, so that idle time costs nothing.
 pub(crate) struct ControlPlane {
     time: Arc<FakeClock>,
     machine: SharedMachine,
     store: FleetStore,
     parts: ControllerParts,
+    pub(crate) api: LocalApi,
     controllers: Vec<ScheduledController>,
 }
 
@@ -84,6 +86,8 @@ impl ControlPlane {
         .with_schedulers(Box::new(move |_| Ok(Arc::clone(&scheduler) as _)));
         let liveness = Arc::<Liveness>::default();
         let heartbeats = Arc::new(Heartbeats::new(Arc::clone(&liveness)));
+        let (spawner, ids) = (Arc::new(NoTasks), SharedRng::seeded(!seed));
+        let api = LocalApi::new(store.clone(), Arc::clone(&liveness), spawner, ids);
         let parts = ControllerParts {
             liveness,
             providers: Arc::new(providers.with_chance(SharedRng::seeded(seed))),
@@ -92,7 +96,7 @@ impl ControlPlane {
             notifiers: Arc::new(notifiers),
             observers: Observers::default(),
         };
-        Self { time, machine, store, parts, controllers: Vec::new() }
+        Self { time, machine, store, parts, api, controllers: Vec::new() }
     }
 
     /// Opens a leader session with new controllers, as after a change of leader.
@@ -208,10 +212,6 @@ impl ControlPlane {
         self.store.view().fleet
     }
 
-    pub(crate) fn liveness(&self) -> &Liveness {
-        &self.parts.liveness
-    }
-
     pub(crate) fn now(&self) -> u64 {
         self.store.clock().wall_ms()
     }
@@ -228,6 +228,24 @@ fn finish<T>(time: &FakeClock, future: impl Future<Output = T>) -> T {
             }
         }
         time.advance(Duration::from_millis(100)).now_or_never();
+    }
+}
+
+/// The spawner of a simulation, which runs everything on the caller's thread.
+struct NoTasks;
+
+impl Spawner for NoTasks {
+    fn spawn_boxed(&self, name: &'static str, _: BoxFuture<'static, ()>) -> TaskHandle {
+        unreachable!("a simulated handler started the task {name}")
+    }
+
+    fn thread(&self, _: &str, body: Box<dyn FnOnce() + Send>) -> io::Result<()> {
+        body();
+        Ok(())
+    }
+
+    fn runtime(&self, _: &str) -> io::Result<Arc<dyn Spawner>> {
+        Ok(Arc::new(Self))
     }
 }
 

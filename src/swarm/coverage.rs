@@ -113,7 +113,7 @@ impl Coverage {
 }
 
 fn witness(node: &Node, world: &World) -> Witness {
-    let is_busy = world.live().any(|one| one.id == node.id.as_str() && one.job_until.is_some());
+    let is_busy = world.live().any(|one| one.id == node.id.as_str() && one.job.is_some());
     match world.has_scheduler() && world.scheduler_down_until <= world.now {
         true if is_busy => Witness::Busy,
         true => Witness::Idle,

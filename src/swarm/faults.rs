@@ -6,8 +6,8 @@ use navarch_provider::labels;
 
 use crate::{
     control_plane::CLUSTER,
-    scenario::Fault,
-    setup::pool_name,
+    scenario::{Defect, Fault},
+    setup::{Workloads, pool_name},
     time::{MINUTE, NEVER, after, end},
     world::{GpuFault, MAINTENANCE_WINDOW, Machine, Notice, UnplaceableJobs, World},
 };
@@ -60,7 +60,16 @@ impl World {
                     machine.dark_since = is_steady.then_some(now);
                 }
             }
-            Fault::SchedulerOutage { .. } | Fault::LeaderChange | Fault::WrongTermination => {}
+            Fault::WebhookOutage { lasts } if self.setup.workloads == Workloads::Webhook => {
+                self.webhook_down_until = after(now, lasts);
+            }
+            Fault::EndlessJob | Fault::JobEnds | Fault::CpuJob | Fault::StrayJob { .. } => {
+                return self.change_job(fault, target);
+            }
+            Fault::SchedulerOutage { .. }
+            | Fault::WebhookOutage { .. }
+            | Fault::LeaderChange
+            | Fault::WrongTermination => {}
             _ => {
                 let number = self.select(target, |machine| machine.is_running(now))?;
                 self.machines[number].inject(fault, now);
@@ -68,6 +77,27 @@ impl World {
             }
         }
         None
+    }
+
+    fn change_job(&mut self, fault: &Fault, target: usize) -> Option<usize> {
+        let (now, is_new) = (self.now, matches!(fault, Fault::StrayJob { .. }));
+        let number = self.select(target, |one| match is_new {
+            true => one.job.is_none() && one.can_start_job(now),
+            false => one.job.is_some(),
+        })?;
+        let has_joined = self.join_defect(&self.machines[number]) != Some(Defect::NeverJoins);
+        let machine = &mut self.machines[number];
+        match *fault {
+            Fault::StrayJob { lasts, listed_after } => {
+                let listed_after = listed_after.filter(|_| has_joined);
+                let job = machine.start_job(now, end(now, lasts));
+                (job.is_stray, job.listed_at) = (true, end(now, listed_after));
+            }
+            Fault::JobEnds => machine.job = None,
+            Fault::CpuJob => machine.job.as_mut()?.uses_gpus = false,
+            _ => machine.job.as_mut()?.until = NEVER,
+        }
+        Some(number)
     }
 
     fn launch_orphan(&mut self, target: usize, has_agent: bool) -> usize {
@@ -124,9 +154,7 @@ impl Machine {
                 (self.is_registered, self.task) = (false, None);
             }
             Fault::Partition { lasts } => self.partitioned_until = after(now, lasts),
-            Fault::DeadMachine { fixed_by } => {
-                (self.crash, self.job_until) = (Some(fixed_by), None)
-            }
+            Fault::DeadMachine { fixed_by } => (self.crash, self.job) = (Some(fixed_by), None),
             Fault::Vanish => {
                 self.has_vanished = true;
                 self.terminate(now);

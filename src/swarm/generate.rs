@@ -24,6 +24,8 @@ const QUEUE_EVERY: u64 = 7;
 const SITE_EVERY: u64 = 4;
 /// One in this many random scenarios groups its machines into racks.
 const RACKS_EVERY: u64 = 3;
+/// The share of random scenarios with unusual jobs and with commands that change deadlines.
+const JOB_EVENTS_PERCENT: usize = 70;
 
 const FAULTS: &[fn(&Dice) -> Fault] = &[
     xid,
@@ -135,6 +137,10 @@ impl Scenario {
             setup.rack_size = std::num::NonZeroUsize::new(dice.pick(&[4, 4, 5, 8]));
             events.extend(dice.chance(70).then(|| dark_rack(&dice, duration - calm)));
         }
+        if level > 1 && dice.chance(JOB_EVENTS_PERCENT) {
+            let more = (0..dice.between(1, 6)).map(|_| job_event(&dice, &events));
+            events.extend(more.collect::<Vec<_>>());
+        }
         events.sort_by_key(|event| event.at);
         Self { seed, level: if is_upgrade { 1 } else { level }, duration, setup, events }
     }
@@ -156,6 +162,7 @@ fn setup(dice: &Dice, is_long: bool) -> Setup {
         old_agents_percent: dice.pick(&[0, 0, 50, 100]),
         job_gap: dice.pick(&[60, 600, 3_600]),
         pools: (0..pools).map(|_| pool(dice, dice.between(sizes.0, sizes.1))).collect(),
+        scripted_jobs: false,
         site: None,
         rack_size: None,
     }
@@ -261,6 +268,29 @@ fn operation_command(dice: &Dice, events: &[Event]) -> Event {
         false => Command::RetryOperation,
     };
     Event { at: at + dice.between(10, 8 * MINUTE), target, action: Action::Command(command) }
+}
+
+/// Generates an unusual job, a silent witness or a change of a deadline close to one of `events`,
+/// which may have started a drain.
+fn job_event(dice: &Dice, events: &[Event]) -> Event {
+    let Event { at, target, .. } = events[dice.0.below(events.len())];
+    let deadline = dice.pick(&[None, Some(5 * MINUTE), Some(90 * MINUTE)]);
+    let before = at.saturating_sub(20).max(WARM_UP);
+    let after = at.max(WARM_UP) + dice.pick(&[5, 20, MINUTE, 6 * MINUTE, 25 * MINUTE]);
+    let stray = Fault::StrayJob {
+        lasts: dice.pick(&[Some(10 * MINUTE), Some(80 * MINUTE), None]),
+        listed_after: dice.pick(&[Some(0), Some(2 * MINUTE), None]),
+    };
+    let (at, action) = match dice.0.below(10) {
+        0..=2 => (before, Action::Fault(Fault::EndlessJob)),
+        3 | 4 => (after, Action::Fault(stray)),
+        5 => (before, Action::Fault(Fault::CpuJob)),
+        6 => (after, Action::Fault(Fault::WebhookOutage { lasts: dice.between(1, 20) * MINUTE })),
+        7 => (after, Action::Command(Command::RepeatDrain { deadline })),
+        8 => (after, Action::Command(Command::Terminate { deadline: deadline.unwrap_or(HOUR) })),
+        _ => (after, Action::Command(Command::SetDrainDeadline { deadline })),
+    };
+    Event { at, target, action }
 }
 
 /// Generates a scale-down and a maintenance notice or pause during its drain. Independent random

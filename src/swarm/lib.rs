@@ -7,12 +7,13 @@
 //! | `scenario`, `setup` | the input of a run, and its file format |
 //! | `generate` | generates a scenario from a seed |
 //! | `world/` | machines, their agents, the cloud and the workload system |
-//! | `control_plane` | the state machine and the controllers, without tasks or timers |
+//! | `control_plane` | the state machine, the API's handlers and the controllers, without tasks or timers |
 //! | `faults`, `operator` | perform a scenario's events |
 //! | `oracle/` | the invariants |
 //! | `coverage` | counts which decisions of the safety gate the runs exercise |
 //! | `run` | the simulation's main loop |
 //! | `shrink` | minimizes a failing scenario |
+//! | `search_test` | runs every short sequence of events on one machine |
 //!
 //! Everything runs on the caller's thread, so a scenario always has the same outcome.
 
@@ -25,6 +26,8 @@ mod operator;
 mod oracle;
 mod run;
 mod scenario;
+#[cfg(test)]
+mod search_test;
 mod setup;
 mod shrink;
 #[cfg(test)]

@@ -1,5 +1,4 @@
 use bytes::Bytes;
-use navarch_health::HealthEvaluator;
 use navarch_proto::fleet::{ScalePool, proposal::Kind};
 
 use crate::{
@@ -17,11 +16,10 @@ use crate::{
 const SHORTEST_STEP: u64 = 5 * SECOND;
 const LONGEST_STEP: u64 = MINUTE;
 
-/// Runs scenarios. It keeps the compiled health policy between runs.
+/// Runs scenarios.
 #[derive(Default)]
-pub struct Swarm {
-    evaluator: HealthEvaluator,
-}
+#[non_exhaustive]
+pub struct Swarm {}
 
 /// The result of one simulation run.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -37,7 +35,6 @@ pub struct Outcome {
 }
 
 struct Run<'a> {
-    evaluator: &'a HealthEvaluator,
     world: SharedWorld,
     plane: ControlPlane,
     operator: Operator,
@@ -50,14 +47,15 @@ struct Run<'a> {
 }
 
 impl Swarm {
-    /// Runs a scenario to its end or to its first violation. A violation before the scenario
-    /// raises the feature level ends the run, but does not count.
+    /// Runs a scenario to its end or to its first violation. The rules of an earlier feature level
+    /// cannot be changed, so after a violation before the scenario raises the level, the run is
+    /// repeated at the raised level.
     ///
     /// # Errors
     ///
     /// Fails if the control plane rejects the scenario's configuration or feature level.
     pub fn run(&self, scenario: &Scenario) -> Result<Outcome, SwarmError> {
-        let mut run = Run::start(scenario, &self.evaluator)?;
+        let mut run = Run::start(scenario)?;
         let (end, mut step) = (after(START, scenario.duration), SHORTEST_STEP);
         while run.plane.now() < end && run.outcome.violation.is_none() {
             let lines = run.outcome.log.len();
@@ -66,15 +64,20 @@ impl Swarm {
             step = if is_quiet { LONGEST_STEP.min(step * 2) } else { SHORTEST_STEP };
             run.plane.advance_to(run.next_change().min(run.plane.now() + step));
         }
-        let raises_level = |event: &Event| event.action == Action::Command(Command::RaiseLevel);
-        run.outcome.violation.take_if(|_| run.events.iter().any(raises_level));
+        if run.outcome.violation.is_some() && run.events.iter().any(raises_level) {
+            let (rises, events): (Vec<_>, _) =
+                scenario.events.iter().cloned().partition(raises_level);
+            let level = rises.iter().fold(scenario.level, |level, _| level + 1);
+            return self.run(&Scenario { level, events, ..scenario.clone() });
+        }
         Ok(Outcome { entries: run.plane.take_entries(), ..run.outcome })
     }
 }
 
 impl<'a> Run<'a> {
-    fn start(scenario: &'a Scenario, evaluator: &'a HealthEvaluator) -> Result<Self, SwarmError> {
+    fn start(scenario: &'a Scenario) -> Result<Self, SwarmError> {
         let world = SharedWorld::new(scenario.seed, scenario.setup.clone());
+        world.lock().raises_level = scenario.events.iter().any(raises_level);
         let mut plane = ControlPlane::new(&world, scenario.seed);
         plane.open_session()?;
         plane.raise_level(scenario.level)?;
@@ -85,7 +88,6 @@ impl<'a> Run<'a> {
             plane.require("set a pool's target", Kind::ScalePool(scale))?;
         }
         Ok(Self {
-            evaluator,
             world,
             plane,
             operator: Operator::default(),
@@ -104,9 +106,10 @@ impl<'a> Run<'a> {
             self.perform(event)?;
         }
         self.operator.follow_up(&mut self.world.lock(), &mut self.plane)?;
-        let agents = AgentLink { plane: &self.plane, evaluator: self.evaluator };
+        let agents = AgentLink { plane: &self.plane };
         agents.exchange(&mut self.world.lock());
         self.plane.reconcile();
+        self.operator.watch_drains(&mut self.world.lock(), &mut self.plane);
         self.log_fleet_events();
         self.outcome.coverage.observe(&self.world.lock(), &self.plane.fleet());
         self.outcome.violation = self.oracle.check(&mut self.world.lock(), &self.plane.fleet());
@@ -149,4 +152,8 @@ impl<'a> Run<'a> {
         let event = self.events.first().map_or(NEVER, |event| after(START, event.at));
         event.min(self.operator.next_plan()).min(self.world.lock().next_change())
     }
+}
+
+fn raises_level(event: &Event) -> bool {
+    event.action == Action::Command(Command::RaiseLevel)
 }

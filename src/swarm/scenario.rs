@@ -102,6 +102,22 @@ pub(crate) enum Fault {
         /// Whether Navarch can see from the jobs' resource requests that no machine fits them.
         is_evident: bool,
     },
+    /// A machine's job never ends.
+    EndlessJob,
+    /// A machine's job ends now.
+    JobEnds,
+    /// A machine's job stops using its GPUs, so that only the workload system knows about it.
+    CpuJob,
+    /// A job starts on an idle machine, even on one that is out of service.
+    StrayJob {
+        lasts: Option<u32>,
+        /// When the workload system learns of the job. With `None`, only the agent sees it.
+        listed_after: Option<u32>,
+    },
+    /// The webhook does not say whether nodes are drained.
+    WebhookOutage {
+        lasts: u32,
+    },
     LeaderChange,
     /// A controller proposes to terminate a machine without a drain, as a bug in its planner would.
     WrongTermination,
@@ -117,6 +133,18 @@ pub(crate) enum Command {
     },
     Drain {
         lasts: u32,
+        deadline: Option<u32>,
+    },
+    /// Runs `navarch drain` again on a node that an operator is draining.
+    RepeatDrain {
+        deadline: Option<u32>,
+    },
+    /// Runs `navarch instance terminate`, which drains the node first.
+    Terminate {
+        deadline: u32,
+    },
+    /// Applies a new `workload.drain_deadline`.
+    SetDrainDeadline {
         deadline: Option<u32>,
     },
     /// An administrator cordons the node in the scheduler.

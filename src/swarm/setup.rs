@@ -19,6 +19,9 @@ pub(crate) struct Setup {
     pub(crate) old_agents_percent: u64,
     /// The longest time that a machine in service waits for its next job, in seconds.
     pub(crate) job_gap: u64,
+    /// Whether only the scenario's events start jobs.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) scripted_jobs: bool,
     pub(crate) pools: Vec<PoolSetup>,
     /// The cloud's zones and boot time. With `None`, it has no zones and machines boot in two
     /// minutes.

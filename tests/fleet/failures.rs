@@ -45,6 +45,7 @@ fn repeated_invalid_instance_state_transition_is_logged_once() {
         instance_id: "i1".to_owned(),
         reason: String::new(),
         instance_revision: 99,
+        ..TerminateInstance::default()
     };
     assert_eq!(fleet.reject(Kind::TerminateInstance(stale)), RejectionCode::Stale);
     assert_eq!(fleet.reject(terminate("i9")), RejectionCode::NotFound);

@@ -145,6 +145,7 @@ fn fill_pool(pool: &mut PoolSpec, number: u8) {
             node_labels: [("pool".to_owned(), pool.name.clone())].into(),
             drain_deadline_ms: u64::from(number) * 60_000,
             join_timeout_ms: 0,
+            ..Workload::default()
         });
     }
     if pool.name == "a" {

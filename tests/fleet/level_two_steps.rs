@@ -1,11 +1,12 @@
 //! Generates random proposals about operations and rollouts for the property tests.
 
-use navarch_fleet::{RepairAction, Step};
+use navarch_fleet::{Feature, RepairAction, Step};
+use navarch_proto::api::JobRecord;
 use navarch_proto::fleet::{
     AdvanceOperation, AdvanceRollout, CancelOperation, ChangeRollout, CreateOperation,
-    LearnedShapes, NodeShape, NotReady, PoolDemand, RecordPoolDemand, RecordSchedulerNodes,
-    RetryOperation, RolloutSpec, SchedulerNodeRecord, StartRollout, advance_operation::Change,
-    advance_rollout::Skip, proposal::Kind,
+    LearnedShapes, NodeShape, NotReady, PoolDemand, RecordJobs, RecordPoolDemand,
+    RecordSchedulerNodes, ReopenDrain, RetryOperation, RolloutSpec, SchedulerNodeRecord,
+    StartRollout, advance_operation::Change, advance_rollout::Skip, proposal::Kind,
 };
 
 use super::harness::Fleet;
@@ -22,6 +23,14 @@ pub(super) fn kind([one, two, three]: [u8; 3], node_id: String, fleet: &Fleet) -
         let at_ms = if two == 0 { 0 } else { fleet.now_ms + u64::from(two) * 1_800_000 };
         let end = navarch_proto::fleet::RecordMachineEnd { node_id, at_ms, reason: String::new() };
         return Kind::RecordMachineEnd(end);
+    }
+    let has_jobs = fleet.state.supports(Feature::Occupancy);
+    if has_jobs && (one ^ two ^ three) == 4 && one % 2 == 0 {
+        let work = String::new();
+        return match two % 2 {
+            0 => Kind::RecordJobs(RecordJobs { node_id, jobs: vec![job(one, three)] }),
+            _ => Kind::ReopenDrain(ReopenDrain { node_id, node_revision: 0, work }),
+        };
     }
     let operations: Vec<_> = fleet.state.operations().map(|(_, operation)| operation).collect();
     let chosen = operations.get(usize::from(one) % operations.len().max(1));
@@ -59,9 +68,15 @@ pub(super) fn kind([one, two, three]: [u8; 3], node_id: String, fleet: &Fleet) -
         node_id: operation.node_id.to_string(),
         step: operation.step().map_or("", Step::name).to_owned(),
         change: change.into(),
-        witness: i32::from(two % 3),
+        witness: i32::from(two % if has_jobs { 4 } else { 3 }),
         reason: String::new(),
+        observed_ms: if has_jobs { fleet.now_ms } else { 0 },
+        jobs: Vec::from_iter((has_jobs && two == 2).then(|| job(one, 0))),
     })
+}
+
+fn job(number: u8, outcome: u8) -> JobRecord {
+    JobRecord { id: format!("job {number}"), outcome: outcome.into(), ..JobRecord::default() }
 }
 
 /// Builds a proposal that records what a scheduler reports.

@@ -289,6 +289,7 @@ impl Step {
                 instance_id,
                 reason,
                 instance_revision,
+                ..TerminateInstance::default()
             }),
             32 => Kind::RecordTermination(RecordTermination { instance_id, ended_ms: 0 }),
             _ if self.three < 3 => Kind::DropExpired(DropExpired {}),

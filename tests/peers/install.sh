@@ -3,7 +3,7 @@
 #
 #   clients      grpcio, buf and kubernetes-validate      kubernetes   the Kubernetes servers
 #   linters      ruff, mypy, lychee, MkDocs and buf       pods         network plugins and busybox, for real Pods
-#   etcd         etcd, and PyYAML for the test scripts    slurm        Slurm and MariaDB
+#   etcd         etcd, and PyYAML for the test scripts    slurm        Slurm, MariaDB and Python
 #   python       everything in requirements.txt           prometheus   Prometheus and promtool
 #   tools        cargo-nextest, -deny and -machete        plugins      monitoring plugins
 #   infiniband   ibsim and ibnetdiscover                  shellcheck   ShellCheck
@@ -171,7 +171,7 @@ install_slurm() {
         -o "Dir::Etc::sourcelist=$PWD/sources.list" -o Dir::Etc::sourceparts=- -o APT::Install-Recommends=0
     apt-get "$@" update && apt-get "$@" --download-only install \
         slurmctld slurmd slurmrestd slurm-client slurm-wlm-jwt-plugin munge bash coreutils \
-        slurmdbd slurm-wlm-mysql-plugin mariadb-server-core || return 1
+        slurmdbd slurm-wlm-mysql-plugin mariadb-server-core python3 || return 1
     rm -rf "$home/slurm"
     mkdir -p "$home/slurm/s" "$home/slurm/proc" "$home/slurm/dev" "$home/slurm/usr"
     for folder in bin sbin lib lib64; do

@@ -114,9 +114,9 @@ def print_logs(name: str, folder: pathlib.Path, group: Group | None) -> None:
 class Group:
     """Three replicas."""
 
-    def __init__(self, programs: Programs, cloud: str, autoscale_interval: str | None = "1s") -> None:
-        """An `autoscale_interval` of None selects Navarch's default."""
-        self.programs, self.cloud = programs, cloud
+    def __init__(self, programs: Programs, cloud: str, autoscale_interval: str | None = "1s", build: str = PROGRAM) -> None:
+        """An `autoscale_interval` of None selects Navarch's default. The replicas run the binary `build`."""
+        self.programs, self.cloud, self.build = programs, cloud, build
         self.autoscaling = {"autoscale_interval": autoscale_interval} if autoscale_interval else {}
         self.addresses, self.peers = addresses(), addresses(18061)
         self.servers = ",".join(self.addresses.values())
@@ -141,7 +141,7 @@ class Group:
         return str(file)
 
     def start(self, name: str) -> subprocess.Popen[bytes]:
-        return self.programs.start(f"{name}-{self.kills}", [PROGRAM, "server", "--config", self.file(name, name, {})])
+        return self.programs.start(f"{name}-{self.kills}", [self.build, "server", "--config", self.file(name, name, {})])
 
     def apply(self, pool: dict[str, Any]) -> None:
         self.apply_pools({POOL: pool})
@@ -174,6 +174,10 @@ class Group:
 
     def scale(self, nodes: int, hold: str) -> None:
         self.run("pool", "scale", POOL, "--nodes", str(nodes), "--hold", hold)
+
+    def serves(self, name: str) -> bool:
+        """Returns true if this replica answers a read that needs a quorum."""
+        return subprocess.run([PROGRAM, "--server", self.addresses[name], "list"], capture_output=True, check=False).returncode == 0
 
     def leader(self) -> str:
         return json.loads(self.call("-o", "json", "status").stdout or "{}").get("leader") or ""
@@ -216,15 +220,17 @@ class Testbed:
         self.group: Group | None = None
 
     def start_scheduler(self, scheduler: Scheduler) -> dict[str, Any]:
-        """Starts a scheduler. Returns its documented pool, with short cooldowns."""
+        """Starts a scheduler. Returns its documented pool, with short cooldowns and no early evictions."""
         self.schedulers.append(scheduler)
         pool = documented_pool(scheduler.page, scheduler.begin())
         # The fake cloud runs no user data: `Machines` boots the machines.
         (self.programs.folder / pool["user_data_file"]).write_text("#!/bin/sh\n")
+        # The tests end their jobs themselves, also one whose GPU has failed.
+        pool["workload"]["fatal_deadline"] = "off"
         return pool | {"scale_up_cooldown": "1s", "scale_down_cooldown": "1s"}
 
-    def start_group(self, autoscale_interval: str | None = "1s") -> Group:
-        self.group = Group(self.programs, self.programs.fake_cloud("http"), autoscale_interval)
+    def start_group(self, autoscale_interval: str | None = "1s", build: str = PROGRAM) -> Group:
+        self.group = Group(self.programs, self.programs.fake_cloud("http"), autoscale_interval, build)
         return self.group
 
     def log(self, text: str) -> None:
@@ -323,8 +329,13 @@ class Machines:
         self.start_agent(machine)
 
     def lose_gpu(self, machine: str) -> None:
-        with (self.folder / f"{machine}.kmsg").open("a") as log:
-            log.write("3,1,1,-;NVRM: Xid (PCI:0000:04:00): 79, pid=7, name=train, GPU has fallen off the bus.\n")
+        self.log_xid(machine, 79, "GPU has fallen off the bus.")
+
+    def log_xid(self, machine: str, code: int, text: str) -> None:
+        with (self.folder / f"{machine}.kmsg").open("a+") as log:
+            log.seek(0)
+            sequence = len(log.readlines()) + 1
+            log.write(f"3,{sequence},1,-;NVRM: Xid (PCI:0000:04:00): {code}, pid=7, name=train, {text}\n")
 
     def runs(self) -> list[Run]:
         """Returns the programs that are running."""

@@ -159,6 +159,20 @@ impl GpuSource for NvmlGpus {
         Ok(self.of_each("list the processes of", nvml_readings::processes)?.into_iter().sum())
     }
 
+    fn sees_processes(&self) -> bool {
+        true
+    }
+
+    fn list_processes(&self) -> Vec<navarch_proto::api::GpuProcess> {
+        let listed =
+            |nvml: &Nvml, index| Ok(nvml_readings::listed(nvml, index).unwrap_or_default());
+        let mut all = self.of_each("list the processes of", listed).unwrap_or_default().concat();
+        all.retain(|process| !nvml_readings::is_daemon(process));
+        all.sort_by_key(|process| process.pid);
+        all.dedup_by_key(|process| process.pid);
+        all
+    }
+
     fn links(&self) -> Result<Vec<GpuLinks>, GpuError> {
         self.of_each("read the links of", links::read)
     }

@@ -2,8 +2,14 @@
 //! and processes only to privileged callers (nvml.h, the notes on `nvmlDeviceGetUtilizationRates`,
 //! `nvmlDeviceGetMemoryInfo` and `nvmlDeviceGetComputeRunningProcesses_v3`).
 
-use navarch_proto::api::GpuMetrics;
+use navarch_proto::api::{GpuMetrics, GpuProcess};
 use nvml_wrapper::{Nvml, enum_wrappers::device::TemperatureSensor, error::NvmlError};
+
+/// The programs that hold a GPU open without doing anyone's work: display servers and monitoring.
+/// The MPS server is not one of them, because NVML lists it in place of its clients.
+const DAEMONS: [&str; 5] = ["Xorg", "Xwayland", "gnome-shell", "nv-hostengine", "dcgm-exporter"];
+/// The maximum length of a program's path.
+const NAME_BYTES: usize = 256;
 
 /// Reads the metrics of a GPU. A metric that cannot be read is reported as unknown. Returns an
 /// error only if the GPU does not respond.
@@ -29,7 +35,7 @@ pub(super) fn sample(nvml: &Nvml, index: u32) -> Result<GpuMetrics, NvmlError> {
     })
 }
 
-/// Counts the processes that use a GPU.
+/// Counts the processes that use a GPU, except for daemons.
 pub(super) fn processes(nvml: &Nvml, index: u32) -> Result<u32, NvmlError> {
     let counted = nvml.device_by_index(index).and_then(|device| {
         let compute = device.running_compute_processes_count()?;
@@ -39,8 +45,26 @@ pub(super) fn processes(nvml: &Nvml, index: u32) -> Result<u32, NvmlError> {
         // Report no processes for a GPU that is lost or needs a reset, so that its repair does not
         // wait for the GPU to become idle.
         Err(NvmlError::GpuLost | NvmlError::ResetRequired) => Ok(0),
+        Ok(1..) if let Some(all) = listed(nvml, index).ok().filter(|all| !all.is_empty()) => {
+            Ok(u32::try_from(all.iter().filter(|one| !is_daemon(one)).count()).unwrap_or(u32::MAX))
+        }
         counted => counted,
     }
+}
+
+/// Lists the processes that use a GPU. A name is empty if the agent cannot see the process.
+pub(super) fn listed(nvml: &Nvml, index: u32) -> Result<Vec<GpuProcess>, NvmlError> {
+    let device = nvml.device_by_index(index)?;
+    let all = [device.running_compute_processes()?, device.running_graphics_processes()?].concat();
+    let process = |pid| {
+        let path = nvml.sys_process_name(pid, NAME_BYTES).unwrap_or_default();
+        GpuProcess { pid, name: path.rsplit('/').next().unwrap_or_default().to_owned() }
+    };
+    Ok(all.iter().map(|one| process(one.pid)).collect())
+}
+
+pub(super) fn is_daemon(process: &GpuProcess) -> bool {
+    DAEMONS.contains(&process.name.as_str())
 }
 
 pub(super) fn bytes(count: u64) -> i64 {

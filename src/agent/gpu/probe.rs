@@ -76,6 +76,14 @@ impl GpuProbe {
         self.run_query(|source| source.processes()).await
     }
 
+    /// Returns the processes that the driver lists, or `None` if no process uses the GPUs.
+    pub(crate) async fn users(
+        &self,
+    ) -> Result<Option<Vec<navarch_proto::api::GpuProcess>>, GpuError> {
+        self.run_query(|source| Ok((source.processes()? > 0).then(|| source.list_processes())))
+            .await
+    }
+
     /// Returns the NVLink state of all GPUs.
     pub(crate) async fn links(&self) -> Result<Vec<GpuLinks>, GpuError> {
         self.run_query(|source| source.links()).await

@@ -1,4 +1,4 @@
-use navarch_proto::api::{GpuInfo, GpuMetrics};
+use navarch_proto::api::{GpuInfo, GpuMetrics, GpuProcess};
 use thiserror::Error;
 
 use super::{GpuEvents, GpuLinks};
@@ -41,6 +41,17 @@ pub trait GpuSource: Send + Sync + 'static {
     /// Fails if the number is unknown for any GPU.
     fn processes(&self) -> Result<u32, GpuError> {
         Ok(0)
+    }
+
+    /// Returns whether [`GpuSource::processes`] counts real processes. If so, the control plane
+    /// waits for them before it terminates the machine.
+    fn sees_processes(&self) -> bool {
+        false
+    }
+
+    /// Returns the processes that use the GPUs, as far as the driver lists them.
+    fn list_processes(&self) -> Vec<GpuProcess> {
+        Vec::new()
     }
 
     /// Returns the NVLink state of all GPUs, ordered by index.

@@ -25,8 +25,12 @@ pub(crate) async fn ack_command(
     }
     let author = agent_author(&request.node_id);
     let level = call.api.store.view().fleet.level();
+    let could_not_run = could_not_run(level, &request);
     let acknowledge = AcknowledgeCommand {
-        could_not_run: could_not_run(level, &request),
+        could_not_run,
+        program_started: could_not_run
+            && Feature::TypedReasons.is_in(level)
+            && command_failure::program_started(&request.error),
         node_id: request.node_id,
         command_id: request.command_id,
         result: request.result,

@@ -1,7 +1,7 @@
-use navarch_fleet::{FleetState, Node};
+use navarch_fleet::{FleetState, LogTime, Node};
 use navarch_host::planted::{self, Bug};
 use navarch_proto::{
-    api::{HeartbeatRequest, HeartbeatResponse, NodeMetrics},
+    api::{GpuProcesses, HeartbeatRequest, HeartbeatResponse, NodeMetrics},
     fleet::{ClearLost, proposal::Kind},
     timestamp::to_unix_ms,
 };
@@ -15,11 +15,16 @@ use crate::{
     call::{Answer, Call, register_after, require_node_id},
 };
 
+/// The interval between the heartbeats of a node whose GPU processes the leader needs to know.
+const REPORT_INTERVAL_MS: u64 = 2_000;
+/// The maximum number of processes, and of characters in each text, that are kept of a heartbeat.
+const KEPT: (usize, usize) = (8, 200);
+
 /// Records a node's heartbeat in memory. Writes to the Raft log only if the node was marked as
 /// lost.
 pub(crate) async fn heartbeat(
     call: Call,
-    request: HeartbeatRequest,
+    mut request: HeartbeatRequest,
 ) -> Result<Answer<HeartbeatResponse>, Status> {
     require_node_id(&request.node_id)?;
     let view = call.api.store.view();
@@ -45,6 +50,11 @@ pub(crate) async fn heartbeat(
     let hint_ms = interval_hint_ms(view.fleet.settings(), view.fleet.node_count());
     let (knows_one, metrics) = (call.context.knows_one_replica, request.metrics.as_ref());
     call.api.liveness.record_heartbeat_from(node.number, knows_one, now_ms, metrics, hint_ms);
+    let is_asked = request.gpu_processes.is_some() && view.fleet.asks_agent(node);
+    if let Some(processes) = request.gpu_processes.take() {
+        let at = LogTime::from_ms(now_ms);
+        call.api.liveness.witnesses().record_processes(node.number, bounded(processes), at);
+    }
     if let Some(metrics) = &request.metrics {
         call.api.metrics.gpus.note(node.number, now_ms, metrics);
     }
@@ -65,6 +75,7 @@ pub(crate) async fn heartbeat(
     let message = HeartbeatResponse {
         acknowledged: true,
         next_interval_ms: hint_ms,
+        report_interval_ms: if is_asked { report_interval_ms(&view.fleet) } else { 0 },
         health_version: match call.context.address_count {
             0 => 0,
             1.. => health_version(&call.api, &view.fleet, node),
@@ -74,6 +85,22 @@ pub(crate) async fn heartbeat(
             && view.fleet.commands_for_agent(node.id.as_str()).next().is_some(),
     };
     Ok(Answer { message, index })
+}
+
+fn bounded(mut report: GpuProcesses) -> GpuProcesses {
+    let cut = |text: &str| text.chars().filter(|one| !one.is_control()).take(KEPT.1).collect();
+    report.processes.truncate(KEPT.0);
+    report.processes.shrink_to_fit();
+    report.processes.iter_mut().for_each(|process| process.name = cut(&process.name));
+    GpuProcesses { error: cut(&report.error), ..report }
+}
+
+/// Returns the interval between reports, increased so that even the drain of a whole fleet keeps the
+/// heartbeats within their rate limit.
+fn report_interval_ms(fleet: &FleetState) -> u32 {
+    let rate = u64::from(fleet.settings().max_heartbeats_per_second.max(1));
+    let stretched = (fleet.node_count() as u64).saturating_mul(1_000).div_ceil(rate);
+    u32::try_from(stretched.max(REPORT_INTERVAL_MS)).unwrap_or(u32::MAX)
 }
 
 /// Fails with `not_found` if the agent must register again to supply what feature level 0 could not

@@ -33,7 +33,10 @@ pub(crate) async fn issue_command(
     let now_ms = call.api.store.log_time_ms();
     let node_id = request.node_id.clone();
     let outcome = DrainOutcome::of(&call, &node_id);
-    let kind = proposal(request, call.api.new_id(), now_ms)?;
+    let mut kind = proposal(request, call.api.new_id(), now_ms)?;
+    if let Kind::DrainNode(drain) = &mut kind {
+        keep_terms(&call.api.store.view().fleet, drain);
+    }
     let is_drain = matches!(kind, Kind::DrainNode(_));
     let turn = waiting_turn(&call.api.store.view().fleet, &kind, &author.actor);
     let left_rollout_id = turn.as_ref().map(|turn| turn.rollout.to_string()).unwrap_or_default();
@@ -57,6 +60,19 @@ pub(crate) async fn issue_command(
         left_rollout_id,
     };
     Ok(Answer { message, index: committed.index })
+}
+
+/// Makes a repeated drain keep the deadline and the reason that it does not set, so that watching a
+/// drain changes nothing.
+fn keep_terms(fleet: &FleetState, drain: &mut DrainNode) {
+    let Some(node) = fleet.node(&drain.node_id) else { return };
+    let Some(hold) = node.operator_hold().filter(|hold| hold.drain.is_some()) else { return };
+    if !drain.parameters.contains_key("deadline") {
+        drain.deadline_ms = node.operator_deadline().map_or(0, LogTime::as_ms);
+    }
+    if drain.reason.is_empty() {
+        drain.reason = hold.reason.to_string();
+    }
 }
 
 /// A node's turn in a rollout, which an uncordon cancels before the rollout has changed the node.

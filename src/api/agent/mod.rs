@@ -31,7 +31,7 @@ pub(super) use self::{
     list_instances::list_instances,
     list_nodes::list_nodes,
     machine_checks::get_machine_checks,
-    poll_commands::poll_commands,
+    poll_commands::{poll_commands, to_message},
     register_node::register_node,
     renew_node::renew_node,
     report_health::report_health,

@@ -25,6 +25,9 @@ pub(crate) async fn poll_commands(
     let secrets = secrets_of(&api.store.view().fleet, node_id);
     let waiter = api.dispatch.waiters.enter(node_id);
     let mut needs_quorum = timeout < SHORTEST_LOCAL_POLL || api.replica().is_cut_off();
+    let is_asked =
+        |fleet: &FleetState| fleet.node(node_id).is_some_and(|one| fleet.asks_agent(one));
+    let was_asked = is_asked(&api.store.view().fleet);
     loop {
         // Subscribe to notifications of new commands before reading the queue, so that no command
         // is missed.
@@ -34,6 +37,11 @@ pub(crate) async fn poll_commands(
         let mut index = view.index;
         needs_quorum |= view.fleet.node(node_id).is_none()
             || view.fleet.commands_for_agent(node_id).next().is_some();
+        // The agent's next heartbeat may be far away, and a drain waits for its GPU processes.
+        if !was_asked && !needs_quorum && is_asked(&view.fleet) {
+            let message = PollCommandsResponse { commands: Vec::new(), wants_heartbeat: true };
+            return Ok(Answer { message, index });
+        }
         // Drop the state snapshot before waiting, or it would keep an old copy of the fleet in
         // memory for minutes.
         drop(view);
@@ -92,13 +100,20 @@ async fn confirmed_commands(
         let queued = open().filter(|command| command.state == CommandState::Queued);
         call.api.dispatch.deliveries.note(node_id, queued.map(|command| &command.id));
     }
-    Ok(Answer { message: PollCommandsResponse { commands }, index: view.index })
+    Ok(Answer {
+        message: PollCommandsResponse { commands, wants_heartbeat: false },
+        index: view.index,
+    })
 }
 
 /// Converts a command to its API message. If it would end jobs and must not start now, the reason
 /// is added as a parameter. The command is still delivered, because the agent may have run it and
 /// still has to report the result.
-fn to_message(fleet: &FleetState, command: &NodeCommand, now: LogTime) -> api::NodeCommand {
+pub(crate) fn to_message(
+    fleet: &FleetState,
+    command: &NodeCommand,
+    now: LogTime,
+) -> api::NodeCommand {
     let mut message = command.to_message();
     if let Some(node) = fleet.node(command.node_id.as_str())
         && let Some(operation) = node.operation()

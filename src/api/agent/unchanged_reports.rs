@@ -40,9 +40,9 @@ impl PendingReports {
 /// Returns the current fleet state if a quorum recently confirmed this replica as leader and the
 /// evaluated health report would not change the state.
 pub(super) fn unchanged_view(call: &Call, verdict: &RecordVerdict) -> Option<View> {
-    let replica = call.api.replica();
+    let replica = call.api.replica.as_ref();
     let is_current = !call.api.pending_reports.lock().contains_key(&verdict.node_id)
-        && replica.quorum_acknowledged_within(replica.lease() / 2);
+        && replica.is_none_or(|one| one.quorum_acknowledged_within(one.lease() / 2));
     let view = is_current.then(|| call.api.store.view())?;
     view.fleet.is_unchanged_by(verdict, call.now()).then_some(view)
 }

@@ -287,6 +287,7 @@ fn operator_route(method: &str) -> Option<Route> {
         }
         "ListPools" => at(Here, unary!(operator::list_pools)).for_viewers(),
         "GetNodeMetrics" => at(Leader, unary!(operator::get_node_metrics)).for_viewers(),
+        "GetOccupancy" => at(Leader, unary!(operator::get_occupancy)).scanning().for_viewers(),
         "GetCosts" => at(Here, unary!(operator::get_costs)).scanning().for_viewers(),
         "GetPool" => at(Here, unary!(operator::get_pool)).for_viewers(),
         "GetCommand" => at(Here, unary!(operator::get_command)).for_viewers(),

@@ -225,8 +225,12 @@ async fn scaling_decision_based_on_old_metrics_is_shown_with_its_age() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn instance_that_may_have_jobs_cannot_be_terminated_before_the_drain_deadline() {
-    use navarch_proto::fleet::{DrainNode, FinishDrain, NotifierSpec, SlurmSpec};
+async fn drained_instance_is_terminated_only_while_its_scheduler_reports_it_free() {
+    use navarch_fleet::{Occupancy, Testimony};
+    use navarch_proto::{
+        api::{JobRecord, TerminateInstanceRequest},
+        fleet::{DrainNode, FinishDrain, NotifierSpec, SlurmSpec},
+    };
 
     let (store, liveness, node_id) = (fleet(), Liveness::default(), "m1".to_owned());
     let deadline_ms = store.log_time_ms() + HOUR_MS;
@@ -236,9 +240,9 @@ async fn instance_that_may_have_jobs_cannot_be_terminated_before_the_drain_deadl
     );
     accept(&store, Kind::FinishDrain(FinishDrain { node_id, ..Default::default() }));
     let is_allowed = |ms| {
-        let fleet = store.view().fleet;
+        let (fleet, request) = (store.view().fleet, TerminateInstanceRequest::default());
         let (instance, now) = (fleet.instance("i1").unwrap(), LogTime::from_ms(ms));
-        super::terminate_instance::require_no_work(&fleet, &liveness, instance, now).is_ok()
+        super::terminate_instance::evidence(&fleet, &liveness, instance, &request, now).is_ok()
     };
     assert!(is_allowed(deadline_ms - 1));
     let mut with_slurm = spec("");
@@ -246,8 +250,14 @@ async fn instance_that_may_have_jobs_cannot_be_terminated_before_the_drain_deadl
     with_slurm.pools[0].notifier =
         Some(NotifierSpec { r#type: "slurm".to_owned(), slurm, ..Default::default() });
     apply(&store, with_slurm);
-    for (is_busy, expected) in [(Some(true), false), (None, false), (Some(false), true)] {
-        liveness.scheduler_work().set(std::sync::Arc::new(move |_, _, _| is_busy));
-        assert_eq!([deadline_ms - 1, deadline_ms].map(is_allowed), [expected, true]);
+    for (occupancy, expected) in [
+        (Occupancy::Busy(vec![JobRecord::default()]), false),
+        (Occupancy::Unknown("no answer".to_owned()), false),
+        (Occupancy::Free, true),
+    ] {
+        let answer = move |_: &_, _: &_, now| Testimony::new(occupancy.clone(), now);
+        liveness.witnesses().set_scheduler(std::sync::Arc::new(answer));
+        // The deadline was meant for the jobs that the drain found, not for later ones.
+        assert_eq!([deadline_ms - 1, deadline_ms].map(is_allowed), [expected; 2]);
     }
 }

@@ -20,6 +20,7 @@ mod get_costs;
 mod get_fleet_status;
 mod get_gpu_history;
 mod get_node_metrics;
+mod get_occupancy;
 mod get_pool;
 #[cfg(test)]
 mod held_machines_test;
@@ -64,6 +65,7 @@ pub(super) use self::{
     get_fleet_status::get_fleet_status,
     get_gpu_history::get_gpu_history,
     get_node_metrics::get_node_metrics,
+    get_occupancy::get_occupancy,
     get_pool::get_pool,
     list_breakers::list_breakers,
     list_commands::list_commands,

@@ -88,7 +88,11 @@ fn dry_run(
     checked.map_err(Status::failed_precondition)?;
     let next = match super::adopt_mode::suspension(&view.fleet) {
         Some(why) => format!("{} would be requested, but would not start: {why}", action.name()),
-        None => format!("{} would be requested at once", action.name()),
+        None => format!(
+            "{} would be requested at once, and would wait up to {} for jobs",
+            action.name(),
+            navarch_config::format_millis(view.fleet.repair_wait_ms(node))
+        ),
     };
     let message = RepairNodeResponse { next, node_id: node.id.to_string(), ..Default::default() };
     Ok(Answer { message, index: view.index })

@@ -1,11 +1,11 @@
 use bytes::Bytes;
-use navarch_fleet::{FleetState, Instance, LogTime, SchedulingState};
+use navarch_fleet::{Feature, FleetState, Instance, LogTime, SchedulingState};
 use navarch_proto::{
     api::{
-        TerminateInstanceRequest, TerminateInstanceResponse, TerminateOrphansRequest,
+        JobRecord, TerminateInstanceRequest, TerminateInstanceResponse, TerminateOrphansRequest,
         TerminateOrphansResponse,
     },
-    fleet::{TerminateInstance, proposal::Kind},
+    fleet::{TerminateInstance, Witness, proposal::Kind},
 };
 use navarch_store::liveness::Liveness;
 use tonic::Status;
@@ -23,11 +23,8 @@ pub(crate) async fn terminate_instance(
     let author = call.operator_once("TerminateInstance", &request);
     let fleet = call.api.store.view().fleet;
     let instance = require_instance(&fleet, &request.instance_id)?;
-    // An instance that is already terminating is not checked for workloads, so that a retried
-    // request succeeds.
-    if !request.force && instance.is_live() {
-        require_no_work(&fleet, &call.api.liveness, instance, call.now())?;
-    }
+    let (witness, jobs) = evidence(&fleet, &call.api.liveness, instance, &request, call.now())?;
+    let is_stored = fleet.supports(Feature::Occupancy);
     let instance_id = instance.id.to_string();
     let terminate = TerminateInstance {
         instance_id: instance_id.clone(),
@@ -37,6 +34,8 @@ pub(crate) async fn terminate_instance(
             request.reason
         },
         instance_revision: 0,
+        witness: if is_stored { witness.into() } else { 0 },
+        jobs: if is_stored { jobs } else { Vec::new() },
     };
     let committed = call.propose(Kind::TerminateInstance(terminate), &author).await?;
     let fleet = call.api.store.view().fleet;
@@ -62,36 +61,42 @@ pub(crate) async fn terminate_orphans(
     Ok(Answer { message: TerminateOrphansResponse { orphans }, index })
 }
 
-/// Checks that the instance has no node, or that its node is drained or terminated.
-pub(super) fn require_no_work(
+/// Checks that a termination ends no work that the request does not permit ending. Returns what the
+/// node's witnesses say, and the jobs that end.
+pub(super) fn evidence(
     fleet: &FleetState,
     liveness: &Liveness,
     instance: &Instance,
+    request: &TerminateInstanceRequest,
     now: LogTime,
-) -> Result<(), Status> {
-    let Some(node) = fleet.node_of_instance(instance.id.as_str()) else { return Ok(()) };
-    match node.administrative {
-        SchedulingState::Terminated => Ok(()),
-        SchedulingState::Draining(drain) if drain.drained => {
-            let problem = match liveness.scheduler_work().is_busy(fleet, node, now.as_ms()) {
-                _ if drain.is_overdue(now) => return Ok(()),
-                Some(true) => "reports work on it; wait for the work to end",
-                None if fleet.has_scheduler(node) => {
-                    "has not confirmed that it is still idle; try again when the scheduler responds"
-                }
-                Some(false) | None => return Ok(()),
-            };
-            Err(Status::failed_precondition(format!(
-                "node {} was drained, but its scheduler {problem}, or force the termination",
-                node.id
-            )))
+) -> Result<(Witness, Vec<JobRecord>), Status> {
+    let node = fleet.node_of_instance(instance.id.as_str()).filter(|node| !node.is_gone());
+    // An instance that is already terminating is not checked, so that a retried request succeeds.
+    let Some(node) = node.filter(|_| instance.is_live() || request.force) else {
+        return Ok((Witness::Unspecified, Vec::new()));
+    };
+    let (id, seen) = (&node.id, liveness.observe(fleet, node, now));
+    let ends_all = || Ok((Witness::Busy, seen.occupancy.jobs().to_vec()));
+    let drain = match node.administrative {
+        _ if request.force => return ends_all(),
+        SchedulingState::Draining(drain) if drain.drained || request.after_deadline => drain,
+        _ => {
+            return Err(Status::failed_precondition(format!(
+                "node {id} on instance {} is not drained and may have work; drain it first, or force the termination",
+                instance.id
+            )));
         }
-        SchedulingState::Active | SchedulingState::Cordoned | SchedulingState::Draining(_) => {
-            Err(Status::failed_precondition(format!(
-                "node {} on instance {} is not drained and may have work; drain it first, or force the termination",
-                node.id, instance.id
-            )))
-        }
+    };
+    // Below level 3, a drain also finishes at its deadline. Below level 2, no webhook is asked again.
+    let is_final = drain.is_overdue(now) || !(fleet.has_operations() || fleet.has_scheduler(node));
+    if drain.drained && is_final && !fleet.supports(Feature::Occupancy) {
+        return ends_all();
+    }
+    match FleetState::clear_for_operator(node, &seen, request.after_deadline, now) {
+        Ok(clearance) => Ok((clearance.witness(), clearance.jobs().to_vec())),
+        Err(work) => Err(Status::failed_precondition(format!(
+            "node {id} is not known to be free; wait for {work} to end, or force the termination"
+        ))),
     }
 }
 

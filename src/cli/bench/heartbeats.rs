@@ -207,6 +207,7 @@ fn heartbeat(node: u64, number: u64, wall_ms: u64) -> api::HeartbeatRequest {
             memory_usage_percent: 40.0,
             gpu_metrics: gpu_metrics.collect(),
         }),
+        ..api::HeartbeatRequest::default()
     }
 }
 

@@ -114,6 +114,8 @@ impl StartArguments {
             let value = message_value("navarch.RolloutPlan", &plan)?;
             let text = plan_text(&plan, usize::MAX, screen);
             invocation.printer.result(&text, &names.join("\n"), &value)?;
+            let nodes: Vec<_> = names.into_iter().map(str::to_owned).collect();
+            crate::occupancy::print_at_stake(&nodes, invocation).await;
             message("nothing was changed (--dry-run)");
             return Ok(());
         }

@@ -49,6 +49,9 @@ impl Record for OperationInfo {
             pairs.extend(at.as_ref().map(|at| (label, age::rfc3339(Some(at)).into())));
         }
         pairs.extend(self.conditions.iter().map(|text| ("Condition", text.as_str().into())));
+        pairs.extend(
+            self.jobs.iter().map(|job| ("Job", navarch_fleet::describe_outcome(job).into())),
+        );
         pairs.extend(self.steps.iter().map(|step| ("Step", step_line(step, now_ms))));
         pairs
     }

@@ -94,6 +94,7 @@ pub(super) fn table(
         Column::always("RUN"),
         Column::always("FAILURES"),
         Column::always("DETECTION"),
+        Column::always("DRAIN"),
         Column::always("DECISION"),
         Column::always("LAUNCH/REPAIR"),
         Column::always("BOOT"),

@@ -19,6 +19,8 @@ pub(super) fn pool(pool: &PoolSpec) -> Block {
             .text("partition", &one.partition)
             .text_map("node_labels", &one.node_labels)
             .duration("drain_deadline", one.drain_deadline_ms)
+            .text("fatal_deadline", &crate::schedulers::fatal_deadline(one))
+            .nonzero("ignore_gpu_processes", one.ignores_gpu_processes)
             .duration("join_timeout", one.join_timeout_ms)
     });
     let drift = pool.drift.as_ref().map(|one| {

@@ -50,7 +50,7 @@ mod tests {
 
     #[tokio::test]
     async fn tls_handshake_is_skipped_if_it_was_queued_too_long_or_the_client_disconnected() {
-        let (fake, counts) = (FakeClock::new(0), Arc::new(ListenerCounts::new()));
+        let (fake, counts) = (FakeClock::new(0), Arc::new(ListenerCounts::default()));
         let queue = HandshakeQueue::new(Clock::fake(Arc::clone(&fake)), Arc::clone(&counts));
         let port = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = port.local_addr().unwrap();

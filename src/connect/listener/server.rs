@@ -56,12 +56,14 @@ pub struct ListenerCounts {
     permits: Arc<Semaphore>,
 }
 
-impl ListenerCounts {
-    pub(super) fn new() -> Self {
+impl Default for ListenerCounts {
+    fn default() -> Self {
         let permits = Arc::new(Semaphore::new(PERMITS as usize));
         Self { accepted: AtomicU64::new(0), refused: AtomicU64::new(0), permits }
     }
+}
 
+impl ListenerCounts {
     pub(super) fn record_refusal(&self) {
         self.refused.fetch_add(1, Ordering::Relaxed);
     }
@@ -96,7 +98,7 @@ impl Listener {
             match open(network, address).await {
                 Ok((port, address)) => {
                     let most = config.max_connections;
-                    let counts = ListenerCounts::new();
+                    let counts = ListenerCounts::default();
                     let limit = Limit(Box::new(move || most));
                     return Ok(Self { port, address, config, counts: Arc::new(counts), limit });
                 }

@@ -135,8 +135,8 @@ fn only_allowlisted_controllers_run_while_machines_are_imported_after_a_restore(
         .map(|controller| controller.name())
         .collect();
     let expected = [
-        "operations",
         "drainer",
+        "operations",
         "announcer",
         "observation",
         "digest",

@@ -106,7 +106,11 @@ impl<'a> Disposal<'a> {
             return Some(Obstacle::Drain(node.id.clone(), None));
         }
         let denial = self.gate.check_orphan(provider, pool, Some(node)).err();
-        denial.map(|denial| Obstacle::Kept(denial.reason))
+        let work = || {
+            let seen = self.schedulers.observe(fleet, node, self.now);
+            fleet.clear(node, &seen, self.now).err().filter(|_| fleet.has_operations())
+        };
+        denial.map(|denial| denial.reason).or_else(work).map(Obstacle::Kept)
     }
 
     /// Returns a message if `machine` is a duplicate that may run its instance's node. If the node

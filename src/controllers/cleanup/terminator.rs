@@ -17,6 +17,7 @@ use crate::{
         rate_limited_provider::RateLimitedProvider,
     },
     periods::{BUSY_PERIOD, IDLE_PERIOD},
+    scheduling::schedulers::Schedulers,
 };
 
 const NAME: &str = "terminator";
@@ -37,6 +38,7 @@ const PASS_TIMEOUT: Duration = Duration::from_secs(5);
 /// until the provider confirms that they are gone.
 pub(crate) struct Terminator {
     providers: Arc<Providers>,
+    schedulers: Schedulers,
     calls: InFlightCalls<Result<TerminationStatus, ProviderError>>,
     /// The termination progress of each instance in this leader session.
     attempts: BTreeMap<String, TerminationAttempt>,
@@ -64,8 +66,8 @@ enum TerminationStatus {
 }
 
 impl Terminator {
-    pub(crate) fn new(providers: Arc<Providers>) -> Self {
-        Self { providers, calls: InFlightCalls::new(), attempts: BTreeMap::new() }
+    pub(crate) fn new(providers: Arc<Providers>, schedulers: Schedulers) -> Self {
+        Self { providers, schedulers, calls: InFlightCalls::new(), attempts: BTreeMap::new() }
     }
 
     async fn terminate_due(&mut self, leader: &LeaderSession, report: &mut Report) {
@@ -76,13 +78,19 @@ impl Terminator {
         loop {
             let providers = Arc::clone(&self.providers);
             let provider_of = |name: &ProviderName| providers.get(&fleet, name.as_str());
-            let attempts = &self.attempts;
+            let (attempts, schedulers) = (&self.attempts, &self.schedulers);
             self.calls.begin(&mut due, provider_of, |provider, instance| {
                 let requested = attempts.get(instance.id.as_str()).map(|attempt| attempt.requested);
                 // A previous leader may already have sent the termination request.
                 let since = instance.state_since.plus_ms(millis(POLL_INTERVAL));
                 let requested = requested.unwrap_or(since.as_ms() <= leader.now_ms());
-                terminate_and_check(leader.clone(), provider, instance, requested)
+                terminate_and_check(
+                    leader.clone(),
+                    schedulers.clone(),
+                    provider,
+                    instance,
+                    requested,
+                )
             });
             let Some((instance, answer)) = self.calls.next(&clock, until).await else { break };
             self.conclude(leader, &instance, answer, report).await;
@@ -186,6 +194,7 @@ fn terminate_failed(fleet: &FleetState) -> Vec<Kind> {
             instance_id: instance.id.as_str().to_owned(),
             reason: format!("failed: {}", instance.status_message),
             instance_revision: instance.revision.0,
+            ..TerminateInstance::default()
         })
     };
     with_machine.map(terminate).collect()
@@ -202,6 +211,7 @@ fn pause_after(error: &ProviderError) -> Duration {
 /// the status is checked first.
 async fn terminate_and_check(
     leader: LeaderSession,
+    schedulers: Schedulers,
     provider: Result<Arc<RateLimitedProvider>, String>,
     instance: Arc<Instance>,
     requested: bool,
@@ -222,9 +232,7 @@ async fn terminate_and_check(
     }
     let permitted = provider.acquire().await;
     leader.check_lease().map_err(|error| ProviderError::Unreachable(error.to_string()))?;
-    let fleet = leader.view().fleet;
-    let permit = fleet.gate(fleet.log_time()).check_call(&instance, Step::Terminate);
-    let permit = permit.map_err(|denial| ProviderError::Unreachable(denial.reason))?;
+    let permit = schedulers.permit(&leader, &instance, Step::Terminate)?;
     leader.crash_point("terminate", "before");
     let answer = permitted.terminate(permit, provider_ref, leader.session()).await;
     leader.crash_point("terminate", "after");

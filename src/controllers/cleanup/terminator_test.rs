@@ -22,7 +22,7 @@ fn state(world: &TestFleet) -> String {
 /// Runs the terminator once per second and returns the seconds until the instance is terminated, or
 /// `None` after `limit`.
 async fn gone_after(world: &TestFleet, limit: u64) -> Option<u64> {
-    let mut terminator = Terminator::new(Arc::clone(&world.providers));
+    let mut terminator = Terminator::new(Arc::clone(&world.providers), world.schedulers());
     for second in 0..=limit {
         world.reconcile(&mut terminator);
         if state(world) == "terminated" {
@@ -46,7 +46,8 @@ async fn machine_of_failed_instance_is_terminated() {
             ..FailInstance::default()
         }));
     }
-    let report = world.reconcile(&mut Terminator::new(Arc::clone(&world.providers)));
+    let report =
+        world.reconcile(&mut Terminator::new(Arc::clone(&world.providers), world.schedulers()));
     assert_eq!((report.steps, report.failed), (2, 0));
     let states = world.states("a").into_iter().map(|(_, state)| state);
     assert_eq!(
@@ -108,7 +109,7 @@ async fn machine_not_found_at_provider_counts_as_terminated_only_after_a_full_mi
 #[tokio::test(flavor = "current_thread")]
 async fn leader_without_confirmed_lease_terminates_nothing() {
     let world = terminating();
-    let mut terminator = Terminator::new(Arc::clone(&world.providers));
+    let mut terminator = Terminator::new(Arc::clone(&world.providers), world.schedulers());
     world.group.group.cut_off(ReplicaId(1));
     let report = world.reconcile(&mut terminator);
     assert_eq!((report.failed, world.cloud().take_calls()), (1, vec![]));
@@ -124,7 +125,7 @@ async fn terminator_handles_new_terminations_before_retries() {
             ..TerminateInstance::default()
         }));
     }
-    let mut terminator = Terminator::new(Arc::clone(&world.providers));
+    let mut terminator = Terminator::new(Arc::clone(&world.providers), world.schedulers());
     let leader = world.leader("terminator");
     let now = leader.store().clock().now() + Duration::from_secs(10);
     for (id, before) in [("i1", 1), ("i2", 2)] {

@@ -1,16 +1,16 @@
 use std::ops::Deref;
 
-use navarch_fleet::Permit;
+use navarch_fleet::{Clearance, Permit};
 use navarch_provider::{HostFault, Provider, ProviderError, Restart, Termination};
 
 /// A wrapper of a provider's client whose disruptive methods, such as `terminate`, require a
-/// `Permit` as evidence that the safety checks allowed the call.
+/// `Permit` from the safety checks, and a `Clearance` for the work on the machine.
 pub(crate) struct Client<'a>(pub(super) &'a (dyn Provider + 'static));
 
 impl Client<'_> {
     pub(crate) async fn terminate(
         &self,
-        _: Permit,
+        _: (Permit, Clearance),
         machine: &str,
         session: u64,
     ) -> Result<Termination, ProviderError> {
@@ -19,7 +19,7 @@ impl Client<'_> {
 
     pub(crate) async fn restart(
         &self,
-        _: Permit,
+        _: (Permit, Clearance),
         machine: &str,
         session: u64,
     ) -> Result<Restart, ProviderError> {
@@ -28,7 +28,7 @@ impl Client<'_> {
 
     pub(crate) async fn repair_host(
         &self,
-        _: Permit,
+        _: (Permit, Clearance),
         machine: &str,
         fault: &HostFault,
         session: u64,

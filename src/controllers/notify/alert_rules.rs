@@ -18,6 +18,8 @@ const OPEN_FOR: Duration = Duration::from_mins(5);
 const FAILING_FOR: Duration = Duration::from_mins(10);
 /// Age of the latest backup at which an alert fires.
 const BACKUP_AGE_MS: u64 = 2 * 24 * 3_600_000;
+/// How long a rollout must make no progress before an alert fires.
+const STALLED_MS: u64 = 3_600_000;
 /// How long the alert for a failed rollout lasts.
 const FAILED_ROLLOUT_MS: u64 = 24 * 3_600_000;
 
@@ -94,6 +96,7 @@ pub(super) fn conditions(fleet: &FleetState, now: LogTime) -> Vec<Condition> {
     }
     all.extend(open_breakers(fleet, now));
     all.extend(fleet.rollouts().filter_map(|rollout| stopped(rollout, now)));
+    all.extend(fleet.rollouts().filter_map(|rollout| at_limit(fleet, rollout, now)));
     for node in fleet.tracked_nodes() {
         all.extend(blocked(node));
         all.extend(protection_ending(fleet, node, now));
@@ -161,6 +164,24 @@ fn stopped(rollout: &Rollout, now: LogTime) -> Option<Condition> {
         subject: format!("rollout/{id}"),
         text: format!("rollout {id} ({}) has {state}: {message}", rollout.action()),
         lasting: Duration::ZERO,
+    })
+}
+
+/// Returns an alert condition for a rollout that unavailable nodes have kept from starting another
+/// node for a long time.
+fn at_limit(fleet: &FleetState, rollout: &Rollout, now: LogTime) -> Option<Condition> {
+    let (id, limit) = (rollout.id, rollout.spec.max_unavailable);
+    let is_idle = rollout.state == RolloutState::Running && rollout.in_progress().next().is_none();
+    let changed_at = is_idle.then(|| rollout.members().map(|(_, one)| one.since).max())??;
+    let load = (changed_at.plus_ms(STALLED_MS) <= now).then(|| fleet.rollout_load(rollout))?;
+    (load.total() >= limit as usize).then(|| Condition {
+        key: format!("waiting/{id}"),
+        subject: format!("rollout/{id}"),
+        text: format!(
+            "rollout {id} cannot continue: max-unavailable is {limit}, with {}",
+            load.describe()
+        ),
+        lasting: OPEN_FOR,
     })
 }
 

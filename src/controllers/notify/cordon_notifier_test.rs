@@ -162,7 +162,11 @@ async fn drain_notification_waits_for_in_flight_cordon_of_same_node() {
     let world = world();
     let busy_keys = BusyKeys::default();
     let mut announcer = CordonNotifier::new(Arc::clone(&world.notifiers), busy_keys.clone());
-    let mut drainer = crate::notify::drainer::Drainer::new(Arc::clone(&world.notifiers), busy_keys);
+    let mut drainer = crate::notify::drainer::Drainer::new(
+        Arc::clone(&world.notifiers),
+        Arc::clone(&world.liveness),
+        busy_keys,
+    );
     world.workloads.answer([Answer::Late(Duration::from_secs(3))]);
     cordon(&world, "m-i1", "slow");
     let (announcing, draining) = (world.leader(NAME), world.leader("drainer"));

@@ -1,18 +1,25 @@
 use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use navarch_fleet::{EventKind, Feature, FleetState, LogTime, Node, SchedulerStatus};
+use navarch_fleet::{
+    EventKind, Feature, FleetState, LogTime, Node, Occupancy, SchedulerStatus, SchedulingState,
+    Testimony,
+};
 use navarch_host::Instant;
 use navarch_notify::{DrainStatus, Notice, Notifier, NotifyError};
-use navarch_proto::fleet::{
-    AcceptDrain, FinishDrain, RecordSchedulerNodes, RefuseDrain, SchedulerNodeRecord,
-    proposal::Kind,
+use navarch_proto::{
+    api::JobRecord,
+    fleet::{RecordSchedulerNodes, RefuseDrain, SchedulerNodeRecord, proposal::Kind},
 };
-use navarch_store::leader::{Controller, LeaderSession, Report};
+use navarch_store::{
+    leader::{Controller, LeaderSession, Report},
+    liveness::Liveness,
+};
 
 use crate::{
     Notifiers,
     notify::{
+        drains::{accept, conclude, finish},
         keyed_calls::{BusyKeys, KeyedCalls},
         notifiers::Workloads,
     },
@@ -23,21 +30,32 @@ use crate::{
 const NAME: &str = "drainer";
 /// Maximum number of concurrent calls to the workload system.
 const MAX_IN_FLIGHT: usize = 64;
-/// Interval between status queries for a node that is still draining.
+/// Interval between status queries for a draining node.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// How long one run of the controller waits for the workload system to respond. The next run
 /// handles responses that arrive later, and also picks up new drains.
 const PASS_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The controller that completes the drains of nodes without a scheduler integration (see
-/// `scheduling`). It notifies the workload system and polls it until the node is drained or the
-/// deadline passes. Without a workload system, a drain finishes immediately.
+/// The controller that follows the drains of nodes without a scheduler integration (see
+/// `scheduling`). It notifies the workload system, if there is one, and polls it for as long as the
+/// node is draining or drained, because work can start on a drained node.
 pub(crate) struct Drainer {
     notifiers: Arc<Notifiers>,
-    calls: KeyedCalls<String, (Arc<Node>, Result<Answer, NotifyError>)>,
-    /// When the workload system is next called about each node. A new leader starts without this
-    /// state and calls immediately, which is safe because notifications may be repeated.
+    liveness: Arc<Liveness>,
+    calls: KeyedCalls<String, Call>,
+    /// When the workload system is next called about each unfinished drain. A new leader starts
+    /// without this state and calls immediately, which is safe because notifications may be repeated.
     retries: Retries<String>,
+    /// The same for finished drains. A drain that is reopened is therefore polled at once.
+    rechecks: Retries<String>,
+}
+
+/// A call to the workload system that has ended.
+struct Call {
+    /// The node when the call began.
+    node: Arc<Node>,
+    asked_at: LogTime,
+    answer: Result<Answer, NotifyError>,
 }
 
 /// The workload system's response to a drain notification or status query.
@@ -48,19 +66,25 @@ enum Answer {
 }
 
 impl Drainer {
-    pub(crate) fn new(notifiers: Arc<Notifiers>, busy_keys: BusyKeys<String>) -> Self {
-        Self { notifiers, calls: KeyedCalls::new(busy_keys), retries: Retries::new() }
+    pub(crate) fn new(
+        notifiers: Arc<Notifiers>,
+        liveness: Arc<Liveness>,
+        busy_keys: BusyKeys<String>,
+    ) -> Self {
+        let (retries, rechecks) = (Retries::new(), Retries::new());
+        Self { notifiers, liveness, calls: KeyedCalls::new(busy_keys), retries, rechecks }
     }
 
-    /// Returns the draining nodes that are due for a notification or a status query.
+    /// Returns the nodes that are due for a notification or a status query.
     fn due(&self, fleet: &FleetState, now: Instant) -> VecDeque<Arc<Node>> {
         let nodes = fleet.inactive_nodes().filter(|node| {
             let id = node.id.as_str().to_owned();
-            node.administrative.unfinished_drain().is_some()
+            let timers = if is_finished(node) { &self.rechecks } else { &self.retries };
+            is_followed(fleet, node)
                 && !is_presumed_dead(node)
                 && Workloads::of(fleet, node.pool.as_ref()) == Workloads::Notified
                 && !self.calls.is_busy(&id)
-                && self.retries.is_due(&id, now)
+                && timers.is_due(&id, now)
         });
         nodes.cloned().collect()
     }
@@ -72,51 +96,100 @@ impl Drainer {
             let notifier = self.notifiers.notifier(fleet, node.pool.as_ref());
             let leader = leader.clone();
             self.calls.begin(node.id.as_str().to_owned(), async move {
+                let asked_at = LogTime::from_ms(leader.now_ms());
                 let answer = call(&leader, notifier, &node).await;
-                (node, answer)
+                Call { node, asked_at, answer }
             });
         }
     }
 
-    async fn conclude(
-        &mut self,
-        leader: &LeaderSession,
-        node: &Node,
-        answer: Result<Answer, NotifyError>,
-        report: &mut Report,
-    ) {
-        let id = node.id.as_str().to_owned();
-        let now = leader.store().clock().now();
-        let accepted_before = is_accepted(node);
+    async fn conclude(&mut self, leader: &LeaderSession, call: Call, report: &mut Report) {
+        let Call { node, asked_at, answer } = call;
+        let (id, now) = (node.id.as_str().to_owned(), leader.store().clock().now());
+        let (fleet, answered_at) = (leader.view().fleet, LogTime::from_ms(leader.now_ms()));
+        let record = |occupancy| {
+            let answer = Testimony { asked_at, ..Testimony::new(occupancy, answered_at) };
+            self.liveness.witnesses().record_webhook(node.number, answer);
+        };
+        let timers = if is_finished(&node) { &mut self.rechecks } else { &mut self.retries };
         let step = match answer {
-            Ok(Answer::Accepted) => accept(node),
-            Ok(Answer::Status(DrainStatus { drained: true, message })) => finish(
-                node,
-                format!("the workload system reported the node as drained: {message}")
-                    .trim_end_matches([':', ' ']),
-            ),
-            Ok(Answer::Status(DrainStatus { drained: false, message })) => {
-                self.retries.rest(id, now + POLL_INTERVAL);
-                let _ = leader.apply_steps(waits_for(leader, node, message), report).await;
-                return;
+            Ok(Answer::Accepted) => Some(accept(&node)),
+            Ok(Answer::Status(DrainStatus { drained, message })) => {
+                record(if drained { Occupancy::Free } else { busy(&message) });
+                let seen = self.liveness.observe(&fleet, &node, answered_at);
+                let why = format!("the workload system reported the node as drained: {message}");
+                conclude(&fleet, &node, &seen, why.trim_end_matches([':', ' ']), answered_at)
             }
-            Err(NotifyError::Refused(words)) if !accepted_before => refuse(node, &words),
+            Err(NotifyError::Refused(words)) if !is_accepted(&node) => Some(refuse(&node, &words)),
             Err(error) => {
-                let what = if accepted_before { "drain status" } else { "drain" };
+                let what = if is_accepted(&node) { "drain status" } else { "drain" };
                 report.fail(format!("{what} request for node {id} will be retried: {error}"));
-                self.retries.failed(id, now);
+                record(Occupancy::Unknown(format!("the {what} request failed: {error}")));
+                timers.failed(id, now);
                 return;
             }
         };
-        self.retries.forget(&id);
-        let failed = report.failed;
+        let Some(step) = step else { return timers.rest(id, now + POLL_INTERVAL) };
+        timers.forget(&id);
+        let (failed, finishes) = (report.failed, matches!(step, Kind::FinishDrain(_)));
         let _ = leader.apply_steps([step], report).await;
         // A failed proposal triggers backoff, so that the workload system is not called in a tight
         // loop.
         if report.failed > failed {
-            self.retries.failed(id, now);
+            timers.failed(id, now);
+        } else if finishes {
+            self.rechecks.rest(id, now + POLL_INTERVAL);
         }
     }
+
+    /// Returns the proposal for a drain that needs no further answer from the workload system.
+    fn step(&self, fleet: &FleetState, node: &Node, now: LogTime) -> Option<Kind> {
+        let workloads = Workloads::of(fleet, node.pool.as_ref());
+        if workloads == Workloads::Scheduler || !is_followed(fleet, node) {
+            return None;
+        }
+        if is_presumed_dead(node) {
+            return Some(finish(node, "the node is lost, so the drain has nothing to wait for"));
+        }
+        let seen = self.liveness.observe(fleet, node, now);
+        let why = match fleet.has_agent_witness(node) {
+            true => "no GPU process counts as work",
+            false => "no workload system is configured, so the drain has nothing to wait for",
+        };
+        // Only a new answer from the workload system finishes a drain, or its deadline below level 3.
+        let awaits_answer = workloads == Workloads::Notified
+            && seen.occupancy == Occupancy::Free
+            && (fleet.supports(Feature::Occupancy)
+                || node.administrative.unfinished_drain().is_none_or(|one| !one.is_overdue(now)));
+        match awaits_answer {
+            true => None,
+            false => conclude(fleet, node, &seen, why, now)
+                .or_else(|| waits_for(fleet, node, &seen.occupancy)),
+        }
+    }
+
+    /// Proposes the result of [`Self::step`] for all nodes.
+    async fn follow(&mut self, leader: &LeaderSession, report: &mut Report) {
+        let (fleet, now) = (leader.view().fleet, LogTime::from_ms(leader.now_ms()));
+        let steps: Vec<_> =
+            fleet.inactive_nodes().filter_map(|one| self.step(&fleet, one, now)).collect();
+        let _ = leader.apply_steps(steps, report).await;
+    }
+}
+
+/// Returns whether the node's drain is unfinished, or an operation may still depend on its result.
+fn is_followed(fleet: &FleetState, node: &Node) -> bool {
+    matches!(node.administrative, SchedulingState::Draining(one) if !one.drained || fleet.has_operations())
+}
+
+fn is_finished(node: &Node) -> bool {
+    node.administrative.unfinished_drain().is_none()
+}
+
+/// Returns the work that the workload system describes with `message`.
+fn busy(message: &str) -> Occupancy {
+    let id = if message.is_empty() { "a job of the workload system" } else { message }.to_owned();
+    Occupancy::Busy(vec![JobRecord { id, ..JobRecord::default() }])
 }
 
 /// Returns whether a lost node's drain has nothing to wait for. From feature level 2 on, every drain
@@ -127,65 +200,21 @@ fn is_presumed_dead(node: &Node) -> bool {
 }
 
 fn is_accepted(node: &Node) -> bool {
-    node.administrative.unfinished_drain().is_some_and(|drain| drain.accepted)
-}
-
-/// Returns proposals that finish the drains that no longer wait for the workload system.
-fn plan(fleet: &FleetState, now_ms: u64) -> Vec<Kind> {
-    let ended = |node: &Arc<Node>| {
-        let workloads = Workloads::of(fleet, node.pool.as_ref());
-        finished(node, workloads, now_ms).map(|why| finish(node, why))
-    };
-    fleet.inactive_nodes().filter_map(ended).collect()
-}
-
-fn finished(node: &Node, workloads: Workloads, now_ms: u64) -> Option<&'static str> {
-    let drain =
-        node.administrative.unfinished_drain().filter(|_| workloads != Workloads::Scheduler)?;
-    if is_presumed_dead(node) {
-        return Some("the node is lost, so the drain has nothing to wait for");
-    }
-    if workloads == Workloads::Unconfigured {
-        return Some("no workload system is configured, so the drain has nothing to wait for");
-    }
-    let passed = drain.deadline.map(LogTime::as_ms).is_some_and(|deadline| deadline <= now_ms);
-    let why = if drain.accepted {
-        "the drain's deadline passed"
-    } else {
-        "the drain's deadline passed before the workload system accepted the drain"
-    };
-    passed.then_some(why)
+    node.administrative.unfinished_drain().is_none_or(|drain| drain.accepted)
 }
 
 /// Returns a proposal that records what a node's drain is waiting for, if that has changed. Feature
 /// level 0 cannot store it.
-fn waits_for(leader: &LeaderSession, node: &Node, message: String) -> Option<Kind> {
+fn waits_for(fleet: &FleetState, node: &Node, occupancy: &Occupancy) -> Option<Kind> {
     let node_id = node.id.as_str().to_owned();
-    let record = SchedulerNodeRecord { node_id, waits_for: message, ..Default::default() };
-    let is_news = leader.view().fleet.supports(Feature::SchedulerStatus)
+    let record = SchedulerNodeRecord { node_id, waits_for: occupancy.work(), ..Default::default() };
+    // Any change of the node's record would make the answer to a pending notification stale.
+    let is_news = fleet.supports(Feature::SchedulerStatus)
+        && !is_finished(node)
+        && (is_accepted(node) || !fleet.has_workload_system(node))
         && node.scheduler != SchedulerStatus::of_record(&record);
     is_news.then(|| {
         Kind::RecordSchedulerNodes(RecordSchedulerNodes { nodes: vec![record], joined: Vec::new() })
-    })
-}
-
-pub(crate) fn finish(node: &Node, why: &str) -> Kind {
-    // The original reason for the drain is kept as a prefix.
-    let reason = match &*node.administrative_reason {
-        "" => why.to_owned(),
-        cause => format!("{cause}; {why}"),
-    };
-    Kind::FinishDrain(FinishDrain {
-        node_id: node.id.as_str().to_owned(),
-        reason,
-        node_revision: node.revision.0,
-    })
-}
-
-pub(crate) fn accept(node: &Node) -> Kind {
-    Kind::AcceptDrain(AcceptDrain {
-        node_id: node.id.as_str().to_owned(),
-        node_revision: node.revision.0,
     })
 }
 
@@ -224,8 +253,7 @@ impl Controller for Drainer {
     }
 
     fn period(&self, fleet: &FleetState, _: u64) -> Duration {
-        let waits =
-            fleet.inactive_nodes().any(|node| node.administrative.unfinished_drain().is_some());
+        let waits = fleet.inactive_nodes().any(|node| is_followed(fleet, node));
         if waits { BUSY_PERIOD } else { IDLE_PERIOD }
     }
 
@@ -243,16 +271,18 @@ impl Controller for Drainer {
         let clock = leader.store().clock().clone();
         let until = clock.now() + PASS_TIMEOUT;
         let mut due = self.due(&fleet, clock.now());
-        // The workload system is called before drains are marked as finished, so that it is
-        // notified even of a drain whose deadline has already passed.
         self.begin(leader, &fleet, &mut due);
-        let _ = leader.apply_steps(plan(&fleet, leader.now_ms()), &mut report).await;
-        while let Some((_, (node, answer))) = self.calls.next(&clock, until).await {
-            self.conclude(leader, &node, answer, &mut report).await;
+        while let Some((_, call)) = self.calls.next(&clock, until).await {
+            self.conclude(leader, call, &mut report).await;
             self.begin(leader, &fleet, &mut due);
         }
-        self.retries.retain(|id| {
-            fleet.node(id).is_some_and(|node| node.administrative.unfinished_drain().is_some())
+        self.follow(leader, &mut report).await;
+        let fleet = leader.view().fleet;
+        let is_kept = |node: Option<&Arc<Node>>| node.is_some_and(|node| is_followed(&fleet, node));
+        self.retries.retain(|id| fleet.node(id).is_some_and(|node| !is_finished(node)));
+        self.rechecks.retain(|id| is_kept(fleet.node(id)));
+        self.liveness.witnesses().retain_webhooks(|number| {
+            is_kept(fleet.node_by_number(number).and_then(|id| fleet.node(id.as_str())))
         });
         report
     }

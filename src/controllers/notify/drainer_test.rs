@@ -34,10 +34,11 @@ fn drain_node(world: &TestFleet, node_id: &str, deadline_ms: u64) {
 }
 
 fn finished(world: &TestFleet) -> Option<String> {
-    plan(&world.fleet(), world.now_ms()).into_iter().next().map(|step| match step {
-        Kind::FinishDrain(finish) => finish.reason,
-        other => panic!("{other:?}"),
-    })
+    let (fleet, now) = (world.fleet(), LogTime::from_ms(world.now_ms()));
+    match world.drainer().step(&fleet, &world.node("m-i1"), now)? {
+        Kind::FinishDrain(finish) => Some(finish.reason),
+        _ => None,
+    }
 }
 
 fn state(world: &TestFleet) -> (String, bool, String) {
@@ -64,14 +65,42 @@ async fn drain_finishes_immediately_when_no_workload_scheduler_is_configured() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn drain_that_the_workload_scheduler_never_acknowledges_finishes_at_its_deadline() {
+async fn deadline_does_not_mark_a_busy_node_as_drained() {
     let world = world("webhook");
+    let mut drainer = world.drainer();
+    world.workloads.answer_statuses((0..20).map(|_| status(false)));
+    drain(&world, world.now_ms() + 10_000);
+    for _ in 0..12 {
+        world.reconcile(&mut drainer);
+        world.advance(5).await;
+    }
+    assert_eq!(state(&world).0, "draining");
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn drained_node_that_gets_work_is_draining_again_without_its_old_deadline() {
+    let world = world("webhook");
+    let mut drainer = world.drainer();
+    world.workloads.answer_statuses([status(true), status(false)]);
+    drain(&world, world.now_ms() + 60_000);
+    world.reconcile(&mut drainer);
+    world.reconcile(&mut drainer);
+    assert_eq!(state(&world).0, "drained");
+    world.advance(5).await;
+    world.reconcile(&mut drainer);
+    assert_eq!(state(&world).0, "draining");
+    assert_eq!(world.node("m-i1").operator_deadline(), None);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn unacknowledged_drain_finishes_at_its_deadline_below_feature_level_3() {
+    let world = world_at(2, "webhook");
     drain(&world, world.now_ms() + 3_600_000);
     world.advance(3_599).await;
     assert_eq!(finished(&world), None);
     world.advance(1).await;
-    let reason =
-        "maintenance; the drain's deadline passed before the workload system accepted the drain";
+    let reason = "maintenance; the drain's deadline passed; the work is unknown: the workload \
+                  system has not been asked yet";
     assert_eq!(finished(&world).as_deref(), Some(reason));
     world.reconcile(&mut world.drainer());
     // A drain without a deadline waits indefinitely, and a later drain request can set a deadline.
@@ -129,21 +158,21 @@ async fn removing_the_notifier_from_the_configuration_finishes_pending_drains() 
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn workload_scheduler_is_notified_of_a_drain_and_polled_until_the_node_is_drained() {
+async fn workload_scheduler_is_notified_of_a_drain_and_then_polled() {
     let world = world("webhook");
     let mut drainer = world.drainer();
     drain(&world, 0);
     world.reconcile(&mut drainer);
     assert_eq!(world.workloads.take_calls(), ["drain m-i1: maintenance"]);
     assert_eq!(state(&world), ("draining".to_owned(), true, "maintenance".to_owned()));
-    world.workloads.answer_statuses([status(false), status(true)]);
+    world.workloads.answer_statuses([status(false), status(true), status(true)]);
     let mut polled_s = Vec::new();
     for second in 0..12 {
         world.reconcile(&mut drainer);
         polled_s.extend(world.workloads.take_calls().iter().map(|_| second));
         world.advance(1).await;
     }
-    assert_eq!(polled_s, [0, 5], "polling must stop once the node is drained");
+    assert_eq!(polled_s, [0, 5, 10], "work can start on a drained node");
     let reason = "maintenance; the workload system reported the node as drained: as it says";
     assert_eq!(state(&world), ("drained".to_owned(), true, reason.to_owned()));
 }
@@ -171,7 +200,8 @@ async fn workload_schedulers_late_refusal_of_an_earlier_drain_does_not_cancel_a_
     let mut report = Report::default();
     let leader = world.leader(NAME);
     let refusal = Err(NotifyError::Refused("no".to_owned()));
-    drainer.conclude(&leader, &notified, refusal, &mut report).await;
+    let call = Call { node: notified, asked_at: LogTime::default(), answer: refusal };
+    drainer.conclude(&leader, call, &mut report).await;
     assert_eq!((report.overtaken, report.failed), (1, 0));
     assert_eq!(state(&world).0, "draining");
     // The newer drain gets a separate notification.
@@ -180,7 +210,7 @@ async fn workload_schedulers_late_refusal_of_an_earlier_drain_does_not_cancel_a_
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn failed_drain_notification_is_retried_until_deadline() {
+async fn failed_drain_notification_is_retried_with_backoff() {
     let world = world("webhook");
     let mut drainer = world.drainer();
     world.workloads.answer((0..9).map(|_| failed()));
@@ -201,23 +231,16 @@ async fn failed_drain_notification_is_retried_until_deadline() {
     for (pause, nominal) in pauses.iter().zip([1, 2, 4, 8, 16, 32]) {
         assert!((nominal..=nominal * 5 / 4 + 1).contains(pause), "{pauses:?}");
     }
-    let reason =
-        "maintenance; the drain's deadline passed before the workload system accepted the drain";
-    assert_eq!(state(&world), ("drained".to_owned(), false, reason.to_owned()));
+    assert_eq!(state(&world), ("draining".to_owned(), false, "maintenance".to_owned()));
 }
 
 #[tokio::test(flavor = "current_thread")]
 async fn forced_drain_still_sends_a_drain_notification() {
-    let world = world("webhook");
+    let world = world_at(2, "webhook");
     drain(&world, world.now_ms());
-    let report = world.reconcile(&mut world.drainer());
+    world.reconcile(&mut world.drainer());
     assert_eq!(world.workloads.take_calls(), ["drain m-i1: maintenance"]);
     assert_eq!(state(&world).0, "drained");
-    assert_eq!(
-        (report.overtaken, report.failed),
-        (1, 0),
-        "the acceptance arrives after the drain has finished"
-    );
 }
 
 #[tokio::test(flavor = "current_thread")]

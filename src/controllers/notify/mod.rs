@@ -12,6 +12,7 @@
 //! | `alert_sender` | the controller that sends alerts to the configured webhook |
 //! | `cordon_notifier` | the controller that reports cordons and uncordons to the workload system |
 //! | `drainer` | the controller that reports drains to the workload system and completes them |
+//! | `drains` | the proposals that accept, finish and reopen drains |
 //! | `drain_backoff` | `DrainBackoff`: delays new drains of nodes whose drain was refused |
 
 pub(super) mod alert_rules;
@@ -20,6 +21,7 @@ pub(super) mod alerts;
 pub(super) mod cordon_notifier;
 pub(super) mod drain_backoff;
 pub(super) mod drainer;
+pub(super) mod drains;
 pub(super) mod event_mapping;
 pub(super) mod keyed_calls;
 pub(super) mod notifiers;

@@ -57,6 +57,7 @@ impl Controller for Operations {
             EventKind::BreakerOverridden,
             EventKind::BreakerReset,
             EventKind::PoolResumed,
+            EventKind::NodeDrained,
             EventKind::RolloutPaused,
             EventKind::RolloutResumed,
             EventKind::InstanceTerminated,

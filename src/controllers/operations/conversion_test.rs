@@ -9,7 +9,7 @@ use navarch_proto::{
 use super::fixture::{Fixture, HOUR, NODE, xid};
 
 /// Raises the feature level to the highest, and checks that the converted state survives a snapshot.
-async fn raise(fleet: &mut Fixture) {
+pub(super) async fn raise(fleet: &mut Fixture) {
     fleet.world.raise_level_to(navarch_fleet::HIGHEST_LEVEL);
     fleet.run(1).await;
     let (state, mut bytes) = (fleet.world.fleet(), Vec::new());

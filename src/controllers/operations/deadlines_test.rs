@@ -3,8 +3,8 @@
 use navarch_proto::{
     api::StartRolloutRequest,
     fleet::{
-        BreakerForce, BreakerScope, CreateOperation, OverrideBreaker, PausePool, Workload,
-        proposal::Kind,
+        AdvanceOperation, BreakerForce, BreakerScope, CreateOperation, FinishDrain,
+        OverrideBreaker, PausePool, Witness, Workload, advance_operation::Change, proposal::Kind,
     },
 };
 
@@ -82,6 +82,7 @@ async fn pause_and_observe_mode_suspend_the_drain_deadline_of_a_manual_repair() 
 #[tokio::test(flavor = "current_thread")]
 async fn pool_pause_observe_mode_or_unsetting_drain_deadline_lifts_a_scale_downs_deadline() {
     let mut fleet = fleet_with_deadline().await;
+    fleet.use_webhook();
     fleet.scale(4);
     fleet.run(0).await;
     let node = fleet.world.fleet().inactive_nodes().next().unwrap().id.to_string();
@@ -92,9 +93,53 @@ async fn pool_pause_observe_mode_or_unsetting_drain_deadline_lifts_a_scale_downs
 }
 
 #[tokio::test(flavor = "current_thread")]
+async fn deadline_resumes_with_the_time_that_was_left_and_ignores_a_new_drain_deadline() {
+    let mut fleet = fleet_with_deadline().await;
+    fleet.scale(4);
+    fleet.run(0).await;
+    let node = fleet.world.fleet().inactive_nodes().next().unwrap().id.to_string();
+    fleet.run(20).await;
+    set_stop(&fleet, "pause", true);
+    fleet.run(300).await;
+    fleet.configure(|spec| spec.pools[0].workload.as_mut().unwrap().drain_deadline_ms = 1_000);
+    set_stop(&fleet, "pause", false);
+    fleet.run(0).await;
+    assert_eq!(fleet.deadline(&node), Some(40));
+}
+
+#[tokio::test(flavor = "current_thread")]
 async fn nothing_suspends_the_drain_deadline_of_a_cloud_interruption() {
     let mut fleet = fleet_with_deadline().await;
     let notice = fleet.notice(61);
     fleet.report(NODE, vec![notice]).await;
     assert_eq!(suspended_by(&mut fleet, NODE).await, [""; 0]);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn every_replica_rejects_a_reboot_without_a_recent_observation_or_a_passed_deadline() {
+    let mut fleet = fleet_with_deadline().await;
+    let [node_id, cause, action, reason] = [NODE, "operator", "reboot", "fan"].map(str::to_owned);
+    fleet.world.accept(Kind::CreateOperation(CreateOperation { node_id, cause, action, reason }));
+    fleet.run(0).await;
+    fleet
+        .world
+        .accept(Kind::FinishDrain(FinishDrain { node_id: NODE.to_owned(), ..Default::default() }));
+    let reboot = |witness: Witness, age_ms: u64| {
+        Kind::AdvanceOperation(AdvanceOperation {
+            operation_id: fleet.operation(NODE).unwrap().id.0,
+            node_id: NODE.to_owned(),
+            step: "reboot".to_owned(),
+            change: Change::Start.into(),
+            witness: witness.into(),
+            observed_ms: fleet.world.now_ms() - age_ms,
+            ..AdvanceOperation::default()
+        })
+    };
+    for witness in [Witness::Busy, Witness::Dead, Witness::Unspecified] {
+        fleet.world.reject(reboot(witness, 0));
+    }
+    fleet.world.reject(reboot(Witness::Idle, 11_000));
+    assert!(fleet.command(NODE).is_none());
+    fleet.world.accept(reboot(Witness::Idle, 9_000));
+    assert!(fleet.command(NODE).is_some());
 }

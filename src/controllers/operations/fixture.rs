@@ -5,17 +5,18 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use navarch_breaker::MissingInstances;
 use navarch_fleet::{
-    HIGHEST_LEVEL, InstanceState, LogTime, NodeCommand, Operation, REPAIR_LABEL, SchedulingState,
+    HIGHEST_LEVEL, InstanceState, LogTime, NodeCommand, Occupancy, Operation, REPAIR_LABEL,
+    SchedulingState, Testimony,
 };
 use navarch_proto::{
     api::{
-        CommandResult, DecidingEvent, GpuInfo, HealthStatus, NodeMetadata, NodeStatus,
+        CommandResult, DecidingEvent, GpuInfo, HealthStatus, JobRecord, NodeMetadata, NodeStatus,
         OperationInfo, RegisterNodeRequest,
     },
     fleet::{
         AcknowledgeCommand, ApplyFleetSpec, CordonNode, DeclareLost, FinishDrain, FleetSpec,
-        MarkDelivered, Observation, PoolSpec, RecordPurchase, RecordVerdict, RegisterNode,
-        ScalePool, UncordonNode, proposal::Kind,
+        MarkDelivered, NotifierSpec, Observation, PoolSpec, RecordPurchase, RecordVerdict,
+        RegisterNode, ScalePool, UncordonNode, proposal::Kind,
     },
     timestamp::from_unix_ms,
 };
@@ -79,7 +80,7 @@ impl Fixture {
         let mut spec = spec(vec![pool]);
         spec.settings.as_mut().unwrap().enabled_health_checks = vec!["nvml".to_owned()];
         let world = TestFleet::at_level(level, spec);
-        let schedulers = Schedulers::default();
+        let schedulers = world.schedulers();
         let (providers, liveness) =
             (|| Arc::clone(&world.providers), || Arc::clone(&world.liveness));
         let controllers: Vec<Box<dyn Controller>> = vec![
@@ -93,8 +94,8 @@ impl Fixture {
                 missing_instances: MissingInstances::default(),
                 schedulers: schedulers.clone(),
             }),
-            Box::new(Restarter::new(providers())),
-            Box::new(HostRepairs::new(providers())),
+            Box::new(Restarter::new(providers(), schedulers.clone())),
+            Box::new(HostRepairs::new(providers(), schedulers.clone())),
             Box::new(Retention),
             Box::new(Alerts::default()),
         ];
@@ -118,12 +119,26 @@ impl Fixture {
         }
         for _ in 0..20 {
             let before = self.world.fleet().last_event_index();
+            self.answer_as_webhook();
             self.controllers.iter_mut().for_each(|one| drop(self.world.reconcile(&mut **one)));
             if self.world.fleet().last_event_index() == before {
                 return;
             }
         }
         panic!("the controllers did not converge: {:?}", self.world.events(""));
+    }
+
+    /// Reports each draining node as busy until the test finishes its drain.
+    fn answer_as_webhook(&self) {
+        let now = LogTime::from_ms(self.world.now_ms());
+        for node in self.world.fleet().inactive_nodes() {
+            let SchedulingState::Draining(drain) = node.administrative else { continue };
+            let job = JobRecord { id: "a job".to_owned(), ..JobRecord::default() };
+            let occupancy =
+                if drain.drained { Occupancy::Free } else { Occupancy::Busy(vec![job]) };
+            let answer = Testimony::new(occupancy, now);
+            self.world.liveness.witnesses().record_webhook(node.number, answer);
+        }
     }
 
     pub(super) fn register(&self, node: &str, boot_id: &str) {
@@ -162,6 +177,11 @@ impl Fixture {
             spec: Some(spec),
             ..Default::default()
         }));
+    }
+
+    pub(super) fn use_webhook(&self) {
+        let webhook = NotifierSpec { r#type: "webhook".to_owned(), ..NotifierSpec::default() };
+        self.configure(|spec| spec.pools[0].notifier = Some(webhook));
     }
 
     pub(super) fn scale(&self, target: u32) {
@@ -290,6 +310,9 @@ impl Fixture {
             result: result.into(),
             error: error.to_owned(),
             could_not_run: error.contains("not run"),
+            program_started: error.contains("not run")
+                && error.starts_with("exit status")
+                && self.world.fleet().supports(navarch_fleet::Feature::TypedReasons),
             ..AcknowledgeCommand::default()
         }));
         self.run(1).await;

@@ -13,7 +13,7 @@ use navarch_reports::driver_report::DRIVER_GRACE;
 use navarch_store::leader::{Controller, LeaderSession, Report};
 
 use super::provider_steps::{self, Setback, owner};
-use crate::{Providers, periods::IDLE_PERIOD};
+use crate::{Providers, periods::IDLE_PERIOD, scheduling::schedulers::Schedulers};
 
 /// How long a host fault report is retried below feature level 2 while the provider neither accepts
 /// nor refuses it: 30 minutes.
@@ -23,11 +23,12 @@ const REPORT_FOR_MS: u64 = 1_800_000;
 /// machine has rebooted. A report carries an ID, so the next leader can safely resend it.
 pub(crate) struct HostRepairs {
     providers: Arc<Providers>,
+    schedulers: Schedulers,
 }
 
 impl HostRepairs {
-    pub(crate) fn new(providers: Arc<Providers>) -> Self {
-        Self { providers }
+    pub(crate) fn new(providers: Arc<Providers>, schedulers: Schedulers) -> Self {
+        Self { providers, schedulers }
     }
 
     /// Sends a host fault report. Returns the proposal that records the response, or `None` if the
@@ -83,7 +84,7 @@ impl HostRepairs {
         if !is_wanted(&leader.view().fleet, command) {
             return Err(ProviderError::Invalid(format!("node {} is not drained", node.id)));
         }
-        let permit = provider_steps::permit(leader, instance, Step::RepairHost)?;
+        let permit = self.schedulers.permit(leader, instance, Step::RepairHost)?;
         leader.check_lease().map_err(|doubt| ProviderError::Unreachable(doubt.to_string()))?;
         let fault = fault(&fleet, node, command);
         leader.crash_point("repair-host", "before");

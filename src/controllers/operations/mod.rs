@@ -9,6 +9,7 @@
 //! | `restarter` | the controller that restarts lost machines through their provider |
 //! | `host_repairs` | the controller that reports faulty hosts to their providers |
 //! | `machine_ends` | the controller that records when providers will reclaim machines |
+//! | `waits` | the alerts for drains and operations that may never end |
 //! | `provider_steps` | records a provider's response to a restart or host repair request |
 
 pub(super) mod controller;
@@ -19,6 +20,7 @@ mod provider_steps;
 pub(super) mod restarter;
 pub(super) mod rollouts;
 mod unverified;
+pub(super) mod waits;
 
 #[cfg(test)]
 mod budgets_test;

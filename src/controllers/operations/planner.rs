@@ -2,8 +2,8 @@ use std::collections::BTreeMap;
 
 use navarch_breaker::BreakerCheck;
 use navarch_fleet::{
-    Cause, Denial, FleetState, Gate, GateRule, Instance, LogTime, Node, Operation, Step,
-    limits::MAX_REFRESHED,
+    Cause, Clearance, Denial, Feature, FleetState, Gate, GateRule, Instance, LogTime, Node,
+    Occupancy, Operation, Step, limits::MAX_REFRESHED,
 };
 use navarch_proto::fleet::{
     AdvanceOperation, HoldReplacement, PoolSpec, RefreshNodes, RequestInstance, Witness,
@@ -15,9 +15,10 @@ use navarch_store::liveness::Liveness;
 
 use super::unverified;
 use crate::{
+    notify::drains::gave_up,
     provisioning::shortage::{LaunchPlanner, PlacementState, truncate_reason},
     scaling::spares::lender,
-    scheduling::schedulers::{SchedulerAnswer, Schedulers},
+    scheduling::schedulers::Schedulers,
 };
 
 /// Plans the next step of every node operation, such as a repair or a replacement.
@@ -72,8 +73,8 @@ pub(super) fn advance(operation: &Operation, change: Change, reason: &str) -> Ad
         node_id: operation.node_id.to_string(),
         step: operation.step().map_or("", Step::name).to_owned(),
         change: change.into(),
-        witness: Witness::Unspecified.into(),
         reason: reason.to_owned(),
+        ..AdvanceOperation::default()
     }
 }
 
@@ -180,6 +181,10 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
             if self.fleet.wants_replacement(node) { self.launch(node, operation) } else { Ok(()) };
         match step {
             Step::LaunchReplacement => return launch,
+            Step::Drain if operation.started_at.is_some() => {
+                self.steps.extend(self.give_up(node, operation).map(Kind::AdvanceOperation));
+                return Ok(());
+            }
             _ if operation.started_at.is_some() => return Ok(()),
             // The orphans controller terminates the machine after the provider lists it again.
             Step::Terminate if operation.cause == Cause::Orphan => {
@@ -189,7 +194,7 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
             }
             _ => {}
         }
-        let witness = self.check(node, operation, step)?;
+        let start = self.check(node, operation, step)?;
         let now_ms = self.now.as_ms();
         if let Some(wait) =
             unverified::drain_wait(self.fleet, self.schedulers, node, operation, now_ms)
@@ -205,8 +210,6 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
             return Ok(());
         }
         self.gate.charge(node);
-        let start =
-            AdvanceOperation { witness: witness.into(), ..advance(operation, Change::Start, "") };
         self.steps.push(Kind::AdvanceOperation(start));
         Ok(())
     }
@@ -219,20 +222,53 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
             && pool.is_some_and(|pool| lender(self.fleet, pool, self.now.as_ms()).is_some())
     }
 
-    /// Checks whether the safety rules and the leader's own observations allow `step`. Returns
-    /// whether the scheduler reports the node as busy or idle.
-    fn check(&mut self, node: &Node, operation: &Operation, step: Step) -> Result<Witness, Wait> {
-        let job_status = self.job_status(node, operation.cause);
+    /// Returns the proposal that ends a drain whose remaining work the operation may end.
+    fn give_up(&self, node: &Node, operation: &Operation) -> Option<AdvanceOperation> {
+        let seen = self.schedulers.observe(self.fleet, node, self.now);
+        let clearance = self.fleet.clear(node, &seen, self.now).ok()?;
+        let reason = match clearance.witness() {
+            Witness::Busy => gave_up(&seen.occupancy),
+            Witness::Dead => format!("only dead work is left: {}", seen.occupancy.work()),
+            Witness::Idle | Witness::Unspecified => return None,
+        };
+        let skip = self.with_evidence(advance(operation, Change::Skip, &reason), &clearance);
+        self.fleet
+            .supports(Feature::Occupancy)
+            .then_some(AdvanceOperation { jobs: Vec::new(), ..skip })
+    }
+
+    /// Adds a clearance to a proposal. Level 2 cannot check one, and accepts only an idle node.
+    fn with_evidence(&self, proposal: AdvanceOperation, clearance: &Clearance) -> AdvanceOperation {
+        if !self.fleet.supports(Feature::Occupancy) {
+            return AdvanceOperation { witness: Witness::Idle.into(), ..proposal };
+        }
+        AdvanceOperation {
+            witness: clearance.witness().into(),
+            observed_ms: clearance.observed_at().as_ms(),
+            jobs: clearance.jobs().to_vec(),
+            ..proposal
+        }
+    }
+
+    /// Checks whether the safety rules and the leader's own observations allow `step`. Returns the
+    /// proposal that starts it.
+    fn check(
+        &mut self,
+        node: &Node,
+        operation: &Operation,
+        step: Step,
+    ) -> Result<AdvanceOperation, Wait> {
+        let start = self.start(node, operation, step);
         // A node whose running jobs are unknown counts as busy.
-        let witness = job_status.as_ref().map_or(Witness::Busy, |witness| *witness);
-        match (self.gate.check(node, step, witness), job_status) {
-            (Err(Denial { rule: GateRule::Witness, .. }), Err(wait)) => return Err(wait),
+        let witness = start.as_ref().map_or(Witness::Busy, AdvanceOperation::witness);
+        let start = match (self.gate.check(node, step, witness), start) {
+            (Ok(_) | Err(Denial { rule: GateRule::Witness, .. }), Err(wait)) => return Err(wait),
             (Err(Denial { rule: GateRule::Witness, reason, .. }), Ok(_)) => {
                 return Err(Wait::Held(reason));
             }
             (Err(denial), _) => return Err(Wait::Denied(denial)),
-            (Ok(_), _) => {}
-        }
+            (Ok(_), Ok(start)) => start,
+        };
         let may_be_outage = matches!(operation.cause, Cause::Fault | Cause::Unreachable);
         // A rollout that has already modified a machine finishes that machine even if the
         // maintenance window has closed.
@@ -242,43 +278,43 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
             return Err(Wait::Brief(wait));
         }
         let about_to_open = may_be_outage.then(|| self.breakers.imminent(node)).flatten();
-        about_to_open.map_or(Ok(witness), |reason| Err(Wait::Held(reason)))
+        about_to_open.map_or(Ok(start), |reason| Err(Wait::Held(reason)))
     }
 
-    /// Returns whether the node's scheduler reports it as busy or idle, or else why the step must
-    /// wait.
-    fn job_status(&self, node: &Node, cause: Cause) -> Result<Witness, Wait> {
+    /// Returns the proposal that starts `step`, or why the node's work makes it wait.
+    fn start(
+        &self,
+        node: &Node,
+        operation: &Operation,
+        step: Step,
+    ) -> Result<AdvanceOperation, Wait> {
         let (fleet, now_ms) = (self.fleet, self.now.as_ms());
-        let step = node.operation().and_then(Operation::step);
-        let needs_answer = match cause {
-            Cause::Unreachable => {
-                return match self.schedulers.protection(fleet, node, now_ms) {
-                    None => Ok(Witness::Idle),
-                    Some(protection) if protection.is_brief() => {
-                        Err(Wait::Brief(protection.describe(node)))
-                    }
-                    Some(protection) => Err(Wait::Held(protection.describe(node))),
-                };
-            }
-            Cause::Planned | Cause::Operator | Cause::Fault => true,
-            _ if fleet.instance_of(node).is_none() => return Ok(Witness::Unspecified),
-            Cause::ScaleDown | Cause::NotJoined => true,
-            Cause::Preflight => step == Some(Step::Terminate),
-            Cause::Interruption => false,
-            Cause::Orphan | Cause::Check => {
-                return Ok(Witness::Unspecified);
-            }
-        };
-        match self.schedulers.of_any(fleet, node.pool.as_ref(), now_ms) {
-            SchedulerAnswer::Fresh(view) if view.may_have_work(fleet, node) => Ok(Witness::Busy),
-            SchedulerAnswer::Fresh(_) => Ok(Witness::Idle),
-            SchedulerAnswer::NotYet if needs_answer => {
-                Err(Wait::Brief("the workload scheduler has not been polled yet".to_owned()))
-            }
-            SchedulerAnswer::Silent(error) if needs_answer => {
-                Err(Wait::Held(format!("the node's jobs are unknown ({error})")))
-            }
-            _ => Ok(Witness::Unspecified),
+        let is_lost = operation.cause == Cause::Unreachable;
+        match self.schedulers.protection(fleet, node, now_ms).filter(|_| is_lost) {
+            Some(one) if one.is_brief() => return Err(Wait::Brief(one.describe(node))),
+            Some(one) => return Err(Wait::Held(one.describe(node))),
+            None => {}
+        }
+        let start = advance(operation, Change::Start, "");
+        // A job would make the check fail, which condemns the machine.
+        if step == Step::Preflight && self.schedulers.is_busy(fleet, node, now_ms) == Some(true) {
+            return Err(Wait::Held(
+                "the preflight check waits for the node's jobs to end".to_owned(),
+            ));
+        }
+        if !step.ends_work() {
+            // Only the drain for a distant interruption depends on the node's work.
+            let is_idle = is_lost
+                || (self.schedulers.is_busy(fleet, node, now_ms) == Some(false)
+                    && self.schedulers.observe(fleet, node, self.now).occupancy.jobs().is_empty());
+            let witness = if is_idle { Witness::Idle } else { Witness::Unspecified };
+            return Ok(AdvanceOperation { witness: witness.into(), ..start });
+        }
+        let seen = self.schedulers.observe(fleet, node, self.now);
+        match fleet.clear(node, &seen, self.now) {
+            Ok(clearance) => Ok(self.with_evidence(start, &clearance)),
+            Err(why) if matches!(seen.occupancy, Occupancy::Busy(_)) => Err(Wait::Held(why)),
+            Err(why) => Err(Wait::Brief(why)),
         }
     }
 

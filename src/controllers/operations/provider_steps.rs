@@ -1,10 +1,9 @@
-use navarch_fleet::{Feature, FleetState, Instance, LogTime, NodeCommand, Operation, Permit, Step};
+use navarch_fleet::{Feature, FleetState, NodeCommand, Operation};
 use navarch_proto::{
     api::CommandResult,
     fleet::{AcknowledgeCommand, advance_operation::Change, proposal::Kind},
 };
 use navarch_provider::{ProviderError, RetryAdvice};
-use navarch_store::leader::LeaderSession;
 
 use super::planner::advance;
 
@@ -23,17 +22,6 @@ impl Setback {
             RetryAdvice::Wait(_) | RetryAdvice::Ambiguous => Self::CouldNotRun(error.to_string()),
         }
     }
-}
-
-/// Repeats the safety checks just before a provider call, which the rate limit may have delayed.
-pub(super) fn permit(
-    leader: &LeaderSession,
-    instance: &Instance,
-    step: Step,
-) -> Result<Permit, ProviderError> {
-    let permit =
-        leader.view().fleet.gate(LogTime::from_ms(leader.now_ms())).check_call(instance, step);
-    permit.map_err(|denial| ProviderError::Unreachable(denial.reason))
 }
 
 /// Returns the operation whose step issued `command`.

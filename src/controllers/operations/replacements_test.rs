@@ -75,6 +75,7 @@ async fn surge_rollout_keeps_a_node_active_until_its_replacement_reports_its_hea
 async fn canceling_a_surge_rollout_drains_the_extra_machine_without_a_deadline() {
     let workload = Workload { drain_deadline_ms: 8_000, ..Workload::default() };
     let mut fleet = Fixture::for_rollouts(|pool| pool.workload = Some(workload)).await;
+    fleet.use_webhook();
     fleet.start(surging(1, 1)).await.unwrap();
     let new = format!("m-{}", fleet.requested().concat());
     fleet.boot_healthy().await;

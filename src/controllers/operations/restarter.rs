@@ -13,6 +13,7 @@ use super::{
 use crate::{
     Providers,
     periods::{BUSY_PERIOD, IDLE_PERIOD},
+    scheduling::schedulers::Schedulers,
 };
 
 const NAME: &str = "restarter";
@@ -21,11 +22,12 @@ const NAME: &str = "restarter";
 /// most once. If its outcome stays unknown, the operation issues another after the deadline.
 pub(crate) struct Restarter {
     providers: Arc<Providers>,
+    schedulers: Schedulers,
 }
 
 impl Restarter {
-    pub(crate) fn new(providers: Arc<Providers>) -> Self {
-        Self { providers }
+    pub(crate) fn new(providers: Arc<Providers>, schedulers: Schedulers) -> Self {
+        Self { providers, schedulers }
     }
 
     /// Marks the restart command as delivered in the log, then calls the provider.
@@ -75,7 +77,7 @@ impl Restarter {
         let Some(provider_ref) = &instance.provider_ref else { return Ok(Restart::NeverExisted) };
         let permitted = provider.acquire().await;
         leader.check_lease().map_err(|doubt| ProviderError::Unreachable(doubt.to_string()))?;
-        let permit = provider_steps::permit(leader, instance, Step::Restart)?;
+        let permit = self.schedulers.permit(leader, instance, Step::Restart)?;
         leader.crash_point("restart", "before");
         let answer = permitted.restart(permit, provider_ref.as_str(), leader.session()).await;
         leader.crash_point("restart", "after");

@@ -3,8 +3,11 @@
 use navarch_config::parse_window;
 use navarch_fleet::{AGENT_LABEL, LogTime, PROGRAMS_LABEL};
 use navarch_proto::{
-    api::{HealthStatus, NodeStatus, RolloutInfo, StartRolloutRequest},
-    fleet::{ChangeRollout, PausePool, PoolSpec, change_rollout::Change, proposal::Kind},
+    api::{CommandResult, HealthStatus, NodeStatus, RolloutInfo, StartRolloutRequest},
+    fleet::{
+        AcknowledgeCommand, ChangeRollout, CordonNode, PausePool, PoolSpec, change_rollout::Change,
+        proposal::Kind,
+    },
 };
 
 use super::fixture::{Fixture, HOUR, NODE, check, xid};
@@ -181,6 +184,51 @@ async fn failed_canary_node_stays_out_of_service_and_is_retried_first_when_the_r
     );
     fleet.reach_program(NODE).await;
     assert_eq!(fleet.command(NODE).unwrap().parameters["drained"], "true");
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn resumed_rollout_keeps_an_operators_cordon_whose_reason_repeats_the_failure() {
+    let mut fleet = upgrading(1).await;
+    fleet.reach_program(NODE).await;
+    fleet.answer(NODE, "driver", "exit status: 1: no headers").await;
+    let reason = fleet.world.node(NODE).operator_hold().unwrap().reason.to_string();
+    let cordon = CordonNode { node_id: NODE.to_owned(), reason, ..CordonNode::default() };
+    fleet.world.accept(Kind::CordonNode(cordon));
+    fleet.change(Change::Resume).await;
+    assert!(fleet.world.node(NODE).operator_hold().is_some());
+    assert_eq!(fleet.operation(NODE), None);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn rollout_that_failed_at_feature_level_2_retries_its_node_at_level_3() {
+    let mut fleet = Fixture::at_level(2, |_| {}).await;
+    fleet.start(request("reboot", 1)).await.unwrap();
+    fleet.finish_drain(NODE).await;
+    fleet.answer(NODE, "reboot", "7 of 8 GPUs respond").await;
+    assert_eq!(fleet.picture(), "paused fpppp");
+    super::conversion_test::raise(&mut fleet).await;
+    fleet.change(Change::Resume).await;
+    assert_eq!(fleet.picture(), "running ipppp");
+}
+
+#[rstest::rstest]
+#[tokio::test(flavor = "current_thread")]
+async fn retry_assumes_an_unloaded_driver_only_after_a_program_has_started(
+    #[values(false, true)] program_started: bool,
+) {
+    let mut fleet = upgrading(1).await;
+    fleet.reach_program(NODE).await;
+    fleet.world.accept(Kind::AcknowledgeCommand(AcknowledgeCommand {
+        node_id: NODE.to_owned(),
+        command_id: fleet.command(NODE).unwrap().id.to_string(),
+        result: CommandResult::Failed.into(),
+        error: "a message in any wording".to_owned(),
+        could_not_run: true,
+        program_started,
+        ..AcknowledgeCommand::default()
+    }));
+    fleet.run(6).await;
+    assert_eq!(fleet.command(NODE).unwrap().parameters["drained"], program_started.to_string());
 }
 
 #[tokio::test(flavor = "current_thread")]

@@ -198,7 +198,7 @@ async fn failure_of_a_preflight_check_that_is_no_longer_configured_quarantines_n
     fleet.configure(|spec| spec.pools[0].preflight = "check-gpus".to_owned());
     fleet.answer(NODE, "check-gpus-long", "exit status 1").await;
     let instance = fleet.world.instance("i1");
-    assert_eq!(&*instance.status_message, "the preflight check failed: exit status 1");
+    assert_eq!(&*instance.status_message, "preflight check check-gpus-long failed: exit status 1");
     assert!(fleet.quarantined().is_empty());
 }
 

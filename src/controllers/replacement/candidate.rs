@@ -196,6 +196,7 @@ pub(crate) fn retire(case: &ReplacementCandidate<'_>, now_ms: u64) -> Option<Kin
             instance_id: instance.id.as_str().to_owned(),
             reason: reason.clone(),
             instance_revision: instance.revision.0,
+            ..TerminateInstance::default()
         }));
     }
     (drained || *kind == FailureKind::NodeLost).then(|| {

@@ -20,7 +20,7 @@ async fn reserved() -> TestFleet {
 /// Runs one pass with a new controller and returns the host fault reports that the provider
 /// received.
 fn reports(world: &TestFleet) -> Vec<HostFault> {
-    world.reconcile(&mut HostRepairs::new(Arc::clone(&world.providers)));
+    world.reconcile(&mut HostRepairs::new(Arc::clone(&world.providers), world.schedulers()));
     let calls = world.cloud().take_calls().into_iter();
     calls
         .filter_map(|call| if let Call::RepairHost(fault) = call { Some(fault) } else { None })

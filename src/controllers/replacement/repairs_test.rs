@@ -165,7 +165,7 @@ async fn rebooting_node_is_not_replaced_before_reboot_deadline() {
 }
 
 fn restart(world: &TestFleet) {
-    world.reconcile(&mut Restarter::new(Arc::clone(&world.providers)));
+    world.reconcile(&mut Restarter::new(Arc::clone(&world.providers), world.schedulers()));
 }
 
 #[tokio::test(flavor = "current_thread")]

@@ -17,7 +17,12 @@ pub(super) fn reason(fleet: &FleetState, instance: &Instance) -> String {
 
 pub(super) fn terminate(instance: &Instance, reason: String) -> Kind {
     let (instance_id, instance_revision) = (instance.id.to_string(), instance.revision.0);
-    Kind::TerminateInstance(TerminateInstance { instance_id, reason, instance_revision })
+    Kind::TerminateInstance(TerminateInstance {
+        instance_id,
+        reason,
+        instance_revision,
+        ..TerminateInstance::default()
+    })
 }
 
 /// Returns the proposal that begins the removal of a machine, unless it has begun or must wait. A

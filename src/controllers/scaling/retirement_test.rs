@@ -52,7 +52,7 @@ impl Loops {
             replacer: Replacer::new(Arc::clone(&world.providers), Arc::clone(&world.liveness)),
             operations: world.operations(),
             drainer: world.drainer(),
-            terminator: Terminator::new(Arc::clone(&world.providers)),
+            terminator: Terminator::new(Arc::clone(&world.providers), world.schedulers()),
             retirement: Retirement::default(),
         }
     }

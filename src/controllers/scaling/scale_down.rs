@@ -2,7 +2,8 @@ use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use navarch_fleet::{
-    Drain, EventKind, FleetState, Instance, InstanceState, LogTime, Node, Pool, SchedulingState,
+    Cause, Condition, ConditionClass, Drain, EventKind, FleetState, IDLE_AFTER_SECONDS, Instance,
+    InstanceState, LogTime, Node, Pool, SchedulingState,
 };
 use navarch_proto::fleet::{
     DrainNode, HoldScaleDown, PoolSpec, RefuseDrain, UncordonNode, proposal::Kind,
@@ -29,8 +30,8 @@ use crate::{
 const NAME: &str = "scale-down";
 
 /// The controller that drains and then terminates a pool's surplus instances, or all instances of a
-/// retiring pool. With a scheduler, idle machines go first, and nothing is removed while the
-/// scheduler is unreachable.
+/// retiring pool. Idle machines go first, and nothing is removed while the pool's scheduler is
+/// unreachable.
 pub(crate) struct ScaleDown {
     liveness: Arc<Liveness>,
     schedulers: Schedulers,
@@ -121,19 +122,39 @@ impl ScaleDown {
             choice.blocked = choice.kept.values().next().cloned().unwrap_or_default();
         }
         let is_held = |one: &Instance| self.is_held(fleet, one, now_ms);
-        let occupation =
-            |one: &Instance| view.map_or(Occupation::Idle, |view| view.occupation(fleet, one));
-        // Idle machines are sorted first. If an idle machine's drain is being delayed after a
-        // refusal, the pool waits instead of draining a busy machine.
+        let occupation = |one: &Instance| {
+            let by_scheduler = view.map_or(Occupation::Idle, |view| view.occupation(fleet, one));
+            self.by_agent(fleet, one).map_or(by_scheduler, |other| other.max(by_scheduler))
+        };
+        // Machines that the cloud is taking are sorted first, and then idle ones. If an idle machine's
+        // drain is being delayed after a refusal, the pool waits instead of draining a busy machine.
         candidates.sort_by_cached_key(|one| {
             let occupation = occupation(one);
-            (occupation >= Occupation::Busy || !plan.may_be_gone(one), occupation, is_held(one))
+            let is_there = occupation >= Occupation::Busy || !plan.may_be_gone(one);
+            (!is_being_reclaimed(fleet, one), is_there, occupation, is_held(one))
         });
         for one in candidates.split_off(plan.count.min(candidates.len())) {
             choice.kept.insert(one.id.as_str(), "the scale-down chose another machine".to_owned());
         }
-        candidates.retain(|one| !is_held(one));
+        // A machine without a node cannot be drained, so it stays while it may have work.
+        let may_work = |one: &Instance| {
+            fleet.node_of_instance(one.id.as_str()).is_none()
+                && self.schedulers.work_without_agent(fleet, one, now_ms).is_some()
+        };
+        candidates.retain(|one| !is_held(one) && !may_work(one));
         Choice { removed: candidates, ..choice }
+    }
+
+    /// Returns how a machine is used, if its agent last reported GPU processes.
+    fn by_agent(&self, fleet: &FleetState, instance: &Instance) -> Option<Occupation> {
+        let node = fleet.node_of_instance(instance.id.as_str()).filter(|node| !node.is_lost())?;
+        let (report, _) = self.liveness.witnesses().processes(node.number)?;
+        let is_idle = report.idle_seconds >= IDLE_AFTER_SECONDS && !fleet.has_workload_system(node);
+        (report.in_use && fleet.has_agent_witness(node)).then_some(if is_idle {
+            Occupation::Serving
+        } else {
+            Occupation::Busy
+        })
     }
 
     /// Returns whether the workload system recently refused to drain the instance's node, so that
@@ -147,6 +168,15 @@ impl ScaleDown {
             SchedulingState::Draining(_) | SchedulingState::Terminated => false,
         })
     }
+}
+
+/// Returns whether a machine is draining because its cloud is about to take it away.
+fn is_being_reclaimed(fleet: &FleetState, instance: &Instance) -> bool {
+    let is_final = |one: &Condition| one.class == ConditionClass::Interruption && !one.is_reboot;
+    fleet.node_of_instance(instance.id.as_str()).is_some_and(|node| {
+        node.operation().is_some_and(|one| one.cause == Cause::Interruption && one.drain.is_some())
+            && node.conditions().iter().any(is_final)
+    })
 }
 
 /// Returns the proposal that records why the pool cannot scale down. An empty reason clears it.

@@ -14,7 +14,7 @@ use crate::notify::alert_rules::{AlertSource, Condition};
 /// How long to wait for work to end on a node that does not respond to its scheduler. Slurm's
 /// `SlurmdTimeout` and Kubernetes' default toleration of an unreachable node are 5 minutes, and
 /// jobs end some time after that.
-const WORK_ENDS_WITHIN_MS: u64 = 900_000;
+pub(super) const WORK_ENDS_WITHIN_MS: u64 = 900_000;
 /// How long a poll must fail, or a cordon stay unapplied, before an alert fires.
 const BRIEF: Duration = Duration::from_secs(60);
 
@@ -186,10 +186,15 @@ impl Schedulers {
         now_ms: u64,
     ) -> Option<String> {
         let names = [instance.id.as_str(), instance.provider_ref.as_ref()?.as_str()];
+        let answer = self.of(fleet, &instance.pool, now_ms);
+        if instance.adopted && matches!(answer, SchedulerAnswer::NoScheduler) {
+            let since_ms = instance.state_since.as_ms().max(fleet.restored_ms());
+            let is_recent = now_ms < since_ms.saturating_add(WORK_ENDS_WITHIN_MS);
+            let why = "the machine was adopted recently, and may be running jobs";
+            return is_recent.then(|| why.to_owned());
+        }
         self.work_without_node(fleet, instance.pool.as_str(), &names, now_ms).or_else(|| {
-            let SchedulerAnswer::Fresh(view) = self.of(fleet, &instance.pool, now_ms) else {
-                return None;
-            };
+            let SchedulerAnswer::Fresh(view) = answer else { return None };
             let name = view.busy_alias(fleet, instance)?.name.clone();
             Some(Protection::Unidentified { scheduler: view.name, name }.to_string())
         })

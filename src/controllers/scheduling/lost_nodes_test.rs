@@ -270,5 +270,9 @@ async fn earlier_deadline_of_an_operator_ends_a_repairs_wait_for_a_job() {
     let (node_id, deadline_ms) = ("m-i2".to_owned(), world.fleet.now_ms() + 5_000);
     world.fleet.accept(Kind::DrainNode(DrainNode { node_id, deadline_ms, ..Default::default() }));
     world.run(20).await;
+    assert!(world.slurm.take_calls().contains(&"evict n2".to_owned()));
+    assert!(world.fleet.instance("i2").is_live(), "the job is still exiting");
+    world.slurm.run("n2", &[]);
+    world.run(20).await;
     assert!(!world.fleet.instance("i2").is_live());
 }

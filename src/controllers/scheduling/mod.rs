@@ -6,7 +6,10 @@
 //! | `matching` | matches scheduler nodes to fleet nodes |
 //! | `occupation` | whether a machine is idle, busy or cordoned by an operator |
 //! | `lost_nodes` | `Protection`: why a machine without an agent must not be disrupted |
-//! | `node_steps` | plans one node's cordon, uncordon, eviction or drain completion |
+//! | `testimony` | a scheduler's answer to whether a node has work |
+//! | `node_steps` | plans one node's cordon, uncordon or drain completion |
+//! | `evictions` | which jobs are signaled or evicted, and when |
+//! | `job_notices` | records what happens to jobs, and notifies their owners |
 //! | `scheduler_nodes` | the controller that polls each scheduler |
 //! | `pass` | one poll: syncs cordons and drains, and removes terminated nodes |
 //! | `readiness` | failed launches and faults of nodes that the scheduler cannot use |
@@ -21,7 +24,9 @@
 mod capacity;
 mod demand;
 pub(super) mod drain_reasons;
+mod evictions;
 mod health_conditions;
+mod job_notices;
 pub(super) mod job_results;
 pub(super) mod lost_nodes;
 mod matching;
@@ -32,8 +37,11 @@ mod pass;
 mod readiness;
 pub(super) mod scheduler_nodes;
 pub(super) mod schedulers;
+mod testimony;
 pub(super) mod workload;
 
+#[cfg(test)]
+mod evictions_test;
 #[cfg(test)]
 mod job_results_test;
 #[cfg(test)]

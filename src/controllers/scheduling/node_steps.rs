@@ -1,12 +1,9 @@
-use navarch_fleet::{Drain, Feature, FleetState, LogTime, Node, SchedulingState};
+use navarch_fleet::{Feature, FleetState, LogTime, Node, Observed, Permission, SchedulingState};
 use navarch_proto::fleet::{SchedulerNodeRecord, UncordonNode, proposal::Kind};
-use navarch_scheduler::{Eviction, SchedulerNode};
+use navarch_scheduler::SchedulerNode;
 
 use super::{lost_nodes::is_acted_on, occupation::describe_work};
-use crate::notify::drainer::{accept, finish};
-
-/// How long after its deadline a drain waits for evicted work to exit, in milliseconds.
-const EXIT_GRACE_MS: u64 = 60_000;
+use crate::notify::drains::{accept, conclude};
 
 /// A request to the scheduler about one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -15,7 +12,8 @@ pub(super) enum Call {
     /// Updates the reason of a cordon that Navarch has already set.
     UpdateReason(String),
     Release,
-    Evict(Eviction),
+    /// Evicts the work that restarts elsewhere or, with a permission, all work.
+    Evict(Option<Permission>),
 }
 
 /// The actions that bring one fleet node and its scheduler node in sync.
@@ -28,6 +26,14 @@ pub(super) struct NodePlan {
     pub(super) record: SchedulerNodeRecord,
 }
 
+/// What is known about a draining node's work.
+pub(super) struct Draining {
+    pub(super) observed: Observed,
+    /// Set if a deadline has passed.
+    pub(super) overdue: Option<Permission>,
+    pub(super) now: LogTime,
+}
+
 /// Compares a fleet node with its scheduler node. A cordon that was set outside Navarch is recorded
 /// but never changed.
 pub(super) fn plan(
@@ -35,7 +41,7 @@ pub(super) fn plan(
     node: &Node,
     seen: &SchedulerNode,
     scheduler: &str,
-    now_ms: u64,
+    draining: Option<Draining>,
 ) -> NodePlan {
     let (ours, others) = (seen.cordoned_by_us.is_some(), seen.cordoned_by_others.as_deref());
     let is_held = ours || others.is_some();
@@ -47,9 +53,10 @@ pub(super) fn plan(
         SchedulingState::Terminated => false,
     };
     let drain = node.administrative.unfinished_drain();
-    let waits_for = match drain.is_some() || node.is_lost() {
-        true => describe_work(&seen.work),
-        false => String::new(),
+    let waits_for = match &draining {
+        Some(one) if drain.is_some() && is_held => one.observed.occupancy.work(),
+        _ if drain.is_some() || node.is_lost() => describe_work(&seen.work),
+        _ => String::new(),
     };
     let manual = others.filter(|_| !seen.is_cordoned_automatically).or(seen.maintenance.as_deref());
     let record = SchedulerNodeRecord {
@@ -81,33 +88,23 @@ pub(super) fn plan(
         (true, true) if has_old_reason && drain.is_none_or(|drain| !drain.accepted) => {
             (Some(Call::UpdateReason(node.reason().to_owned())), drain.map(|_| accept(node)))
         }
-        (true, true) => drain.map_or((None, None), |drain| drained(node, seen, drain, now_ms)),
+        (true, true) => draining.map_or((None, None), |one| drain_step(fleet, node, seen, one)),
     };
     NodePlan { call, step, record }
 }
 
 /// Plans the next drain step for a node that is already cordoned in the scheduler, so the snapshot
 /// includes all of its work.
-fn drained(
+fn drain_step(
+    fleet: &FleetState,
     node: &Node,
     seen: &SchedulerNode,
-    drain: Drain,
-    now_ms: u64,
+    Draining { observed, overdue, now }: Draining,
 ) -> (Option<Call>, Option<Kind>) {
-    let deadline_ms = drain.deadline.map(LogTime::as_ms);
-    let passed = |by_ms: u64| deadline_ms.is_some_and(|at| at.saturating_add(by_ms) <= now_ms);
-    let eviction = if passed(0) { Eviction::Everything } else { Eviction::Graceful };
-    let step = if seen.work.is_empty() {
-        Some(finish(node, "no work is left on the node"))
-    } else if passed(EXIT_GRACE_MS) {
-        Some(finish(
-            node,
-            &format!("the drain's deadline passed; still running: {}", describe_work(&seen.work)),
-        ))
-    } else {
-        (!drain.accepted).then(|| accept(node))
-    };
-    (Some(Call::Evict(eviction)), step)
+    let unfinished = node.administrative.unfinished_drain();
+    let step = conclude(fleet, node, &observed, "no work is left on the node", now)
+        .or_else(|| unfinished.filter(|drain| !drain.accepted).map(|_| accept(node)));
+    ((unfinished.is_some() || !seen.work.is_empty()).then_some(Call::Evict(overdue)), step)
 }
 
 /// Builds the proposal for a node that an operator resumed in the scheduler. Like `navarch

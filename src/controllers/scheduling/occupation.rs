@@ -1,10 +1,7 @@
-use navarch_fleet::{FleetState, Instance, Node};
+use navarch_fleet::{FleetState, Instance, Node, describe_jobs};
 use navarch_scheduler::{SchedulerNode, Work};
 
 use super::{capacity::partition, drain_reasons::is_by_hand, schedulers::SchedulerView};
-
-/// Maximum number of jobs listed by name for one node.
-const NAMED: usize = 3;
 
 /// How a machine is being used, according to its scheduler. Variants are ordered from first to last
 /// for removal.
@@ -14,8 +11,8 @@ pub(crate) enum Occupation {
     NotReady,
     /// The machine runs no work.
     Idle,
-    /// The machine runs no jobs, but has Pods that a drain must evict. A PodDisruptionBudget may
-    /// block the eviction.
+    /// The machine runs no jobs, but has Pods that a drain must evict, or GPU processes that have
+    /// long been idle.
     Serving,
     /// The machine runs work.
     Busy,
@@ -178,9 +175,5 @@ fn is_of_pool(fleet: &FleetState, pool: &str, seen: &SchedulerNode) -> bool {
 
 /// Formats a list of work, such as `job 17 (ann, train.sh), job 18 and 2 more`.
 pub(super) fn describe_work(work: &[Work]) -> String {
-    let named: Vec<String> = work.iter().take(NAMED).map(ToString::to_string).collect();
-    match work.len().saturating_sub(NAMED) {
-        0 => named.join(", "),
-        more => format!("{} and {more} more", named.join(", ")),
-    }
+    describe_jobs(&work.iter().map(Work::to_record).collect::<Vec<_>>())
 }

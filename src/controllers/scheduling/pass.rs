@@ -7,31 +7,35 @@ use std::{
 };
 
 use futures::{StreamExt as _, stream};
-use navarch_fleet::{Feature, FleetState, Node, SchedulerStatus, SchedulingState};
+use navarch_fleet::{
+    Feature, FleetState, LogTime, Node, Occupancy, SchedulerStatus, SchedulingState,
+};
 use navarch_host::Instant;
 use navarch_proto::fleet::{
     NotifierSpec, RecordSchedulerNodes, SchedulerNodeRecord, proposal::Kind,
 };
-use navarch_scheduler::{Scheduler, SchedulerError, Snapshot};
+use navarch_scheduler::{Ending, Eviction, Scheduler, SchedulerError, SchedulerNode, Snapshot};
 use navarch_store::leader::{LeaderSession, Report};
 
 use super::{
     demand::PoolMemories,
+    evictions::{Evicted, Orders, Planner},
     health_conditions::HealthConditions,
+    job_notices::JobNotices,
     matching,
-    node_steps::{Call, NodePlan, plan},
+    node_steps::{Call, Draining, NodePlan, plan},
     readiness::{Joined, Observed},
     schedulers::{SchedulerView, Schedulers},
 };
 use crate::notify::{
-    drainer::{accept, finish},
+    drains::{accept, conclude},
     notifiers::schedulers,
 };
 
 /// The interval between attempts to create a scheduler's client.
 const RETRY_INTERVAL: Duration = Duration::from_secs(4);
 /// Maximum number of concurrent calls to one scheduler.
-const CALLS: usize = 16;
+pub(super) const CALLS: usize = 16;
 /// How long a draining node must be unknown to its scheduler to count as drained. The node may be
 /// about to join, or a listing may be incomplete.
 const UNKNOWN_FOR: Duration = Duration::from_secs(30);
@@ -47,6 +51,9 @@ pub(super) struct Memory {
     unresponsive_since_ms: BTreeMap<String, u64>,
     /// The names of the scheduler nodes that had Navarch's cordon in the last poll.
     cordoned: BTreeSet<String>,
+    /// What the scheduler was asked to evict, by node ID.
+    evicted: BTreeMap<String, Evicted>,
+    notices: JobNotices,
     health: HealthConditions,
     /// The index of the latest fleet event at the time of the last poll.
     pub(super) event_index: u64,
@@ -119,7 +126,7 @@ impl Pass {
             matching::view(fleet, &self.spec, scheduler.name(), snapshot, &self.memory.cordoned);
         let cordoned = view.snapshot.nodes.iter().filter(|seen| seen.cordoned_by_us.is_some());
         self.memory.cordoned = cordoned.map(|seen| seen.name.clone()).collect();
-        let mut view = SchedulerView { at_ms, ..view };
+        let mut view = SchedulerView { at_ms, evicted: self.memory.evicted.clone(), ..view };
         view.note_unresponsive(fleet, &self.memory.unresponsive_since_ms);
         self.memory.unresponsive_since_ms.clone_from(&view.unresponsive_since_ms);
         view.note_joined(fleet, &self.memory.joined);
@@ -127,7 +134,43 @@ impl Pass {
         view.assess_readiness(fleet, &self.spec, &mut self.memory.not_ready);
         view.demands =
             self.memory.pools.assess(fleet, &self.spec, &view, scheduler.placement_time());
-        Arc::new(view)
+        let view = Arc::new(view);
+        self.memory.notices.compare(&view);
+        view
+    }
+
+    /// Plans each listed node. What happens to a job is recorded before it happens.
+    async fn plan<'a>(
+        &mut self,
+        fleet: &FleetState,
+        view: &'a SchedulerView,
+        scheduler: &dyn Scheduler,
+        report: &mut Report,
+    ) -> Vec<Task<'a>> {
+        let (now, ends_single_jobs) =
+            (LogTime::from_ms(self.leader.now_ms()), scheduler.ends_single_jobs());
+        let mut planner = Planner { fleet, gate: fleet.gate(now), now, ends_single_jobs };
+        let (mut before, mut tasks, mut notices) =
+            (std::mem::take(&mut self.memory.evicted), Vec::new(), Vec::new());
+        for id in view.indexes.keys() {
+            let (Some(node), Some(seen)) = (fleet.node(id), view.node(id)) else { continue };
+            let evicted = before.remove(id).unwrap_or_default();
+            let orders = planner.orders(node, seen, &evicted);
+            notices.extend(self.memory.notices.of_node(node, seen, &orders, now));
+            let draining = matches!(node.administrative, SchedulingState::Draining(_)).then(|| {
+                let observed = self.schedulers.observe(fleet, node, now);
+                Draining { observed, overdue: orders.overdue.clone(), now }
+            });
+            let evicted = if orders.has_deadline { evicted } else { Evicted::default() };
+            tasks.push(Task {
+                seen,
+                plan: plan(fleet, node, seen, view.name, draining),
+                orders,
+                evicted,
+            });
+        }
+        self.memory.notices.send(&self.leader, scheduler, notices, report).await;
+        tasks
     }
 
     async fn follow(
@@ -140,16 +183,15 @@ impl Pass {
         if let Some(why) = view.doubt(view.unknown_pools.first().map(String::as_str)) {
             report.fail(why);
         }
-        let (now_ms, mut calls) = (self.leader.now_ms(), Vec::new());
-        for id in view.indexes.keys() {
-            if let (Some(node), Some(seen)) = (fleet.node(id), view.node(id)) {
-                let plan = plan(fleet, node, seen, view.name, now_ms);
-                calls.push(apply_plan(&self.leader, scheduler, &seen.name, plan));
-            }
-        }
+        let tasks = self.plan(fleet, view, scheduler, report).await;
+        let calls: Vec<_> =
+            tasks.into_iter().map(|task| task.run(&self.leader, scheduler)).collect();
         let carried: Vec<_> = stream::iter(calls).buffer_unordered(CALLS).collect().await;
         let (mut steps, mut node_records) = (Vec::new(), Vec::new());
-        for (name, plan, refused) in carried {
+        for (Task { seen: SchedulerNode { name, .. }, plan, orders, evicted }, refused) in carried {
+            if orders.has_deadline || evicted.refusal.is_some() {
+                self.memory.evicted.insert(plan.record.node_id.clone(), evicted);
+            }
             let NodePlan { call, step, mut record } = plan;
             match refused {
                 None => {
@@ -198,6 +240,7 @@ impl Pass {
         node_records: &mut Vec<SchedulerNodeRecord>,
     ) -> Vec<Kind> {
         let now = self.leader.store().clock().now();
+        let log_now = LogTime::from_ms(self.leader.now_ms());
         let is_unknown = |node: &&Arc<Node>| {
             !view.indexes.contains_key(node.id.as_str())
                 && fleet.notifier_of(node.pool.as_ref()) == Some(&self.spec)
@@ -205,30 +248,18 @@ impl Pass {
         let mut before = std::mem::take(&mut self.memory.unknown);
         let mut steps = Vec::new();
         for node in fleet.inactive_nodes().filter(is_unknown) {
-            let Some(drain) = node.administrative.unfinished_drain() else { continue };
-            let is_overdue = drain.deadline.is_some_and(|at| at.as_ms() <= self.leader.now_ms());
+            let SchedulingState::Draining(drain) = node.administrative else { continue };
             let id = node.id.as_str();
             let since = before.remove(id).unwrap_or(now);
             self.memory.unknown.insert(id.to_owned(), since);
-            let waits_for = match view.unmatched_busy_node(fleet, node) {
-                Some(unmatched) => Some(format!(
-                    "the work on an unidentified {} node that may be this machine ({})",
-                    view.name, unmatched.name
-                )),
-                None if is_overdue => None,
-                None => {
-                    let why = view.doubt(node.pool.as_ref().map(|pool| pool.as_str()));
-                    why.map(|why| format!("the scheduler to report the node's jobs ({why})"))
-                }
-            };
-            if let Some(waits_for) = waits_for {
-                node_records.push(SchedulerNodeRecord {
-                    node_id: id.to_owned(),
-                    waits_for,
-                    ..SchedulerNodeRecord::default()
-                });
-            } else if now.since(since) >= UNKNOWN_FOR {
-                steps.push(finish(node, &format!("{} has no such node", view.name)));
+            let seen = self.schedulers.observe(fleet, node, log_now);
+            if !drain.drained && seen.occupancy != Occupancy::Free {
+                let (node_id, waits_for) = (id.to_owned(), seen.occupancy.work());
+                node_records.push(SchedulerNodeRecord { node_id, waits_for, ..Default::default() });
+            }
+            if drain.drained || now.since(since) >= UNKNOWN_FOR {
+                let why = format!("{} has no such node", view.name);
+                steps.extend(conclude(fleet, node, &seen, &why, log_now));
             }
         }
         let recorded: BTreeSet<String> =
@@ -267,15 +298,45 @@ impl Pass {
     }
 }
 
-/// Makes the plan's scheduler call, if any, and returns the plan together with the call's error.
-async fn apply_plan<'a>(
-    leader: &LeaderSession,
-    scheduler: &dyn Scheduler,
-    name: &'a str,
+/// The scheduler calls for one node.
+struct Task<'a> {
+    seen: &'a SchedulerNode,
     plan: NodePlan,
-) -> (&'a str, NodePlan, Option<SchedulerError>) {
-    let refused = call_scheduler(leader, scheduler, name, plan.call.as_ref()).await.err();
-    (name, plan, refused)
+    orders: Orders,
+    evicted: Evicted,
+}
+
+impl Task<'_> {
+    /// Makes the calls, and returns the first error.
+    async fn run(
+        mut self,
+        leader: &LeaderSession,
+        scheduler: &dyn Scheduler,
+    ) -> (Self, Option<SchedulerError>) {
+        let (node, mut refused) = (&self.seen.name, None);
+        for (job, ending, _) in &self.orders.endings {
+            let ended = match leader.check_lease() {
+                Ok(()) => scheduler.end(node, job, *ending).await,
+                Err(doubt) => Err(SchedulerError::Failed(doubt.to_string())),
+            };
+            match ended {
+                Ok(()) => self.evicted.record(job, *ending, leader.now_ms()),
+                Err(why) => refused = refused.or(Some(why)),
+            }
+        }
+        self.evicted.held_all_gpus |= refused.is_none() && self.orders.frees_all_gpus;
+        let called = call_scheduler(leader, scheduler, node, self.plan.call.as_ref()).await;
+        if called.is_ok() && matches!(self.plan.call, Some(Call::Evict(Some(_)))) {
+            for job in
+                self.seen.work.iter().filter(|job| !job.has_returned && job.stops_by_ms.is_none())
+            {
+                self.evicted.record(job, Ending::Overdue, leader.now_ms());
+            }
+        }
+        let refused = refused.or(called.err());
+        self.evicted.refusal = refused.as_ref().map(ToString::to_string);
+        (self, refused)
+    }
 }
 
 async fn call_scheduler(
@@ -289,7 +350,8 @@ async fn call_scheduler(
     match call {
         Call::Hold(reason) | Call::UpdateReason(reason) => scheduler.hold(node, reason).await,
         Call::Release => scheduler.release(node).await,
-        Call::Evict(eviction) => scheduler.evict(node, *eviction).await,
+        Call::Evict(None) => scheduler.evict(node, Eviction::Graceful).await,
+        Call::Evict(Some(_)) => scheduler.evict(node, Eviction::Everything).await,
     }
 }
 

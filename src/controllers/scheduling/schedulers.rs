@@ -3,24 +3,36 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
 };
 
-use navarch_fleet::{FleetState, Node, PoolName};
+use navarch_fleet::{
+    Clearance, FleetState, Instance, LogTime, Node, Observed, Permit, PoolName, Step,
+};
 use navarch_notify::is_scheduler;
 use navarch_proto::fleet::{NotReady, NotifierSpec, PoolDemand};
+use navarch_provider::ProviderError;
 use navarch_scheduler::{SchedulerNode, Snapshot};
+use navarch_store::{leader::LeaderSession, liveness::Liveness};
+
+use super::{evictions::Evicted, testimony};
 
 /// Age in milliseconds after which a scheduler poll result is stale. A result reaches this age only
 /// if several later polls have failed or hung.
-const MAX_AGE_MS: u64 = 30_000;
+pub(super) const MAX_AGE_MS: u64 = 30_000;
 
 /// Each scheduler's latest poll result. Not kept across leader sessions, so a new leader polls
 /// before it acts.
-#[derive(Clone, Default)]
-pub(crate) struct Schedulers(Arc<Mutex<Vec<(NotifierSpec, PollResult)>>>);
+#[derive(Clone)]
+pub(crate) struct Schedulers {
+    polls: Polls,
+    liveness: Arc<Liveness>,
+}
 
-struct PollResult {
+type Polls = Arc<Mutex<Vec<(NotifierSpec, PollResult)>>>;
+
+#[derive(Clone)]
+pub(super) struct PollResult {
     /// When the scheduler poll ended, in milliseconds.
-    at_ms: u64,
-    what: Result<Arc<SchedulerView>, String>,
+    pub(super) at_ms: u64,
+    pub(super) what: Result<Arc<SchedulerView>, String>,
 }
 
 /// The latest information from a pool's scheduler.
@@ -61,6 +73,8 @@ pub(crate) struct SchedulerView {
     pub(super) not_ready: BTreeMap<String, NotReady>,
     /// The nodes that have joined the scheduler, unless the fleet state records that.
     pub(super) joined: BTreeSet<String>,
+    /// What Navarch has asked the scheduler to evict, by node ID.
+    pub(super) evicted: BTreeMap<String, Evicted>,
     /// The job demand of each pool that autoscales on scheduler demand, by pool name.
     pub(crate) demands: BTreeMap<String, PoolDemand>,
 }
@@ -82,7 +96,48 @@ impl SchedulerView {
     }
 }
 
+impl Default for Schedulers {
+    fn default() -> Self {
+        Self::new(Arc::default())
+    }
+}
+
 impl Schedulers {
+    /// Creates an empty set of poll results, and makes it a witness in `liveness`.
+    pub(crate) fn new(liveness: Arc<Liveness>) -> Self {
+        let polls = Polls::default();
+        let shared = Arc::clone(&polls);
+        liveness.witnesses().set_scheduler(Arc::new(move |fleet, node, now| {
+            let spec = fleet.notifier_of(node.pool.as_ref());
+            let all = shared.lock().unwrap_or_else(PoisonError::into_inner);
+            let poll =
+                all.iter().find(|(known, _)| Some(known) == spec).map(|(_, one)| one.clone());
+            drop(all);
+            testimony::of(fleet, node, poll, now)
+        }));
+        Self { polls, liveness }
+    }
+
+    /// Returns whether a node has work, according to all of its witnesses.
+    pub(crate) fn observe(&self, fleet: &FleetState, node: &Node, now: LogTime) -> Observed {
+        self.liveness.observe(fleet, node, now)
+    }
+
+    /// Repeats the safety checks and the check for work just before a provider call, which may be a
+    /// retry or may have waited for the rate limit.
+    pub(crate) fn permit(
+        &self,
+        leader: &LeaderSession,
+        instance: &Instance,
+        step: Step,
+    ) -> Result<(Permit, Clearance), ProviderError> {
+        let (fleet, now) = (leader.view().fleet, LogTime::from_ms(leader.now_ms()));
+        let permit = fleet.gate(now).check_call(instance, step).map_err(|denial| denial.reason);
+        let clearance =
+            || fleet.clear_call(instance, step, |node| self.observe(&fleet, node, now), now);
+        permit.and_then(|permit| Ok((permit, clearance()?))).map_err(ProviderError::Unreachable)
+    }
+
     /// Stores a scheduler's poll result, and drops the results of schedulers that are no longer
     /// configured.
     pub(super) fn record_poll(
@@ -92,7 +147,7 @@ impl Schedulers {
         at_ms: u64,
         what: Result<Arc<SchedulerView>, String>,
     ) {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.polls.lock().unwrap_or_else(PoisonError::into_inner);
         all.retain(|(known, _)| known != spec && named.contains(&known));
         all.push((spec.clone(), PollResult { at_ms, what }));
     }
@@ -104,7 +159,7 @@ impl Schedulers {
 
     /// Returns the result of a scheduler's last poll, if it is recent and lists any fleet node.
     pub(super) fn matched(&self, spec: &NotifierSpec, now_ms: u64) -> Option<Arc<SchedulerView>> {
-        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = self.polls.lock().unwrap_or_else(PoisonError::into_inner);
         let (_, poll) = all.iter().find(|(known, _)| known == spec)?;
         let is_recent = now_ms <= poll.at_ms.saturating_add(MAX_AGE_MS);
         poll.what.as_ref().ok().filter(|view| is_recent && !view.indexes.is_empty()).cloned()
@@ -129,7 +184,7 @@ impl Schedulers {
         let Some(spec) = fleet.notifier_of(pool).filter(|spec| is_scheduler(spec)) else {
             return SchedulerAnswer::NoScheduler;
         };
-        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = self.polls.lock().unwrap_or_else(PoisonError::into_inner);
         let Some((_, poll)) = all.iter().find(|(known, _)| known == spec) else {
             return SchedulerAnswer::NotYet;
         };

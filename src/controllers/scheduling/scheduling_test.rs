@@ -12,7 +12,7 @@ use navarch_proto::fleet::{
 use navarch_scaling::Autoscalers;
 use navarch_store::leader::Report;
 
-use super::{scheduler_nodes::SchedulerNodes, schedulers::Schedulers};
+use super::scheduler_nodes::SchedulerNodes;
 use crate::{
     operations::controller::Operations,
     scaling::{autoscaler::Autoscaler, scale_down::ScaleDown},
@@ -46,7 +46,7 @@ fn world_at(level: u32, count: u32, drain_deadline_ms: u64) -> Fixture {
     whole.settings.get_or_insert_default().notifier = Some(notifier);
     let fleet = TestFleet::at_level(level, whole);
     let slurm = Arc::new(ScriptedScheduler::default());
-    let schedulers = Schedulers::default();
+    let schedulers = fleet.schedulers();
     for number in 1..=count {
         fleet.running(&format!("i{number}"), "a");
         slurm.join(&format!("n{number}"), &format!("i{number}"));
@@ -76,6 +76,14 @@ impl Fixture {
         self.fleet.reconcile(&mut self.nodes)
     }
 
+    /// Starts a new leader session, which remembers nothing about the scheduler.
+    pub(super) fn change_leader(&mut self) {
+        self.fleet.new_session();
+        self.operations.schedulers = self.fleet.schedulers();
+        let notifiers = Arc::new(self.slurm.notifiers());
+        self.nodes = SchedulerNodes::new(notifiers, self.operations.schedulers.clone());
+    }
+
     pub(super) fn scale_down(&mut self) {
         self.fleet.reconcile(&mut self.scale_down);
         self.fleet.reconcile(&mut self.operations);
@@ -90,7 +98,7 @@ impl Fixture {
         (info.cordoned_in_scheduler, info.waits_for)
     }
 
-    fn cordon(&self) {
+    pub(super) fn cordon(&self) {
         let (node_id, reason) = ("m-i1".to_owned(), "fan".to_owned());
         self.fleet.accept(Kind::CordonNode(CordonNode {
             node_id,
@@ -140,6 +148,9 @@ async fn drain_deadline_evicts_remaining_jobs() {
     assert_eq!(world.slurm.take_calls(), ["evict n1"]);
     assert_eq!(world.state("m-i1"), "draining", "the job is ending");
     world.fleet.advance(60).await;
+    world.poll().await;
+    assert_eq!(world.state("m-i1"), "draining", "the job has outlasted its eviction");
+    world.slurm.run("n1", &[]);
     world.poll().await;
     assert_eq!(world.state("m-i1"), "drained");
 }

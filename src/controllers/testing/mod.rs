@@ -150,8 +150,12 @@ impl TestFleet {
         self.liveness.open_session(self.store.log_time_ms());
     }
 
+    pub(crate) fn schedulers(&self) -> Schedulers {
+        Schedulers::new(Arc::clone(&self.liveness))
+    }
+
     pub(crate) fn drainer(&self) -> Drainer {
-        Drainer::new(Arc::clone(&self.notifiers), BusyKeys::default())
+        Drainer::new(Arc::clone(&self.notifiers), Arc::clone(&self.liveness), BusyKeys::default())
     }
 
     /// Returns the controller that advances operations. It does nothing below feature level 2.

@@ -134,6 +134,10 @@ impl Scheduler for ScriptedScheduler {
         }
     }
 
+    async fn signal(&self, job: &Work) -> Result<(), SchedulerError> {
+        self.call(format!("signal {}", job.id))
+    }
+
     async fn remove(&self, node: &str) -> Result<(), SchedulerError> {
         self.call(format!("remove {node}"))?;
         self.script().snapshot.nodes.retain(|known| known.name != node);

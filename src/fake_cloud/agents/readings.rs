@@ -106,6 +106,7 @@ pub(super) fn heartbeat(
             memory_usage_percent: 40.0,
             gpu_metrics,
         }),
+        ..api::HeartbeatRequest::default()
     }
 }
 

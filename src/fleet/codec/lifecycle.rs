@@ -9,8 +9,9 @@ use super::record::{RecordError, optional_id, text_of};
 use crate::{
     ids::{CommandId, NodeId, PoolName},
     lifecycle::{
-        Cause, Condition, ConditionClass, ConditionSource, DrainRequest, FinishedStep, Lifecycle,
-        Operation, OperationId, OperationState, OperatorHold, RolloutId, Step, StepResult,
+        Cause, Condition, ConditionClass, ConditionSource, DrainRequest, FinishedStep, HoldOwner,
+        Lifecycle, Operation, OperationId, OperationState, OperatorHold, RolloutId, Step,
+        StepResult,
     },
     repairs::RepairAction,
     time::{LogTime, ms_or_zero},
@@ -34,12 +35,18 @@ pub(super) fn to_record(lifecycle: &Lifecycle) -> LifecycleRecord {
             until_ms: ms_or_zero(hold.until),
             cordons: hold.cordons,
             drain: hold.drain.map(to_drain),
+            operation_id: if let HoldOwner::Operation(id) = hold.owner { id.0 } else { 0 },
+            rollout_id: if let HoldOwner::Rollout(id) = hold.owner { id.0 } else { 0 },
         }),
         operation: lifecycle.operation.as_ref().map(to_operation),
         scheduler_hold_ms: ms_or_zero(lifecycle.scheduler_hold_since),
         released_ms: ms_or_zero(lifecycle.released_at),
         restarted_ms: ms_or_zero(lifecycle.restarted_at),
         host_reported_ms: ms_or_zero(lifecycle.host_reported_at),
+        drain_requested_ms: ms_or_zero(lifecycle.drain_requested_at),
+        dead_work: lifecycle.dead_work.deadline.map(|_| to_drain(lifecycle.dead_work)),
+        rebooted_ms: ms_or_zero(lifecycle.rebooted_at),
+        terminates_if_free: lifecycle.terminates_if_free,
     }
 }
 
@@ -53,21 +60,36 @@ pub(super) fn from_record(record: &LifecycleRecord) -> Result<Lifecycle, RecordE
             until: LogTime::optional(hold.until_ms),
             cordons: hold.cordons,
             drain: hold.drain.map(from_drain),
+            owner: match (hold.operation_id, hold.rollout_id) {
+                (0, 0) => HoldOwner::Operator,
+                (id, 0) => HoldOwner::Operation(OperationId(id)),
+                (_, id) => HoldOwner::Rollout(RolloutId(id)),
+            },
         }),
         operation: record.operation.as_ref().map(from_operation).transpose()?,
         scheduler_hold_since: LogTime::optional(record.scheduler_hold_ms),
         released_at: LogTime::optional(record.released_ms),
         restarted_at: LogTime::optional(record.restarted_ms),
         host_reported_at: LogTime::optional(record.host_reported_ms),
+        drain_requested_at: LogTime::optional(record.drain_requested_ms),
+        dead_work: record.dead_work.map(from_drain).unwrap_or_default(),
+        rebooted_at: LogTime::optional(record.rebooted_ms),
+        terminates_if_free: record.terminates_if_free,
     })
 }
 
 fn to_drain(drain: DrainRequest) -> DrainRequestRecord {
-    DrainRequestRecord { deadline_ms: ms_or_zero(drain.deadline) }
+    DrainRequestRecord {
+        deadline_ms: ms_or_zero(drain.deadline),
+        suspended_ms: ms_or_zero(drain.suspended_at),
+    }
 }
 
 fn from_drain(record: DrainRequestRecord) -> DrainRequest {
-    DrainRequest { deadline: LogTime::optional(record.deadline_ms) }
+    DrainRequest {
+        deadline: LogTime::optional(record.deadline_ms),
+        suspended_at: LogTime::optional(record.suspended_ms),
+    }
 }
 
 fn to_condition(condition: &Condition) -> ConditionRecord {
@@ -143,6 +165,8 @@ pub(super) fn to_operation(operation: &Operation) -> OperationRecord {
         is_confirmed: operation.is_confirmed,
         drain: operation.drain.map(to_drain),
         waits_for: operation.waits_for.to_string(),
+        program_started: operation.program_started,
+        preflight_check: operation.preflight_check.to_string(),
     }
 }
 
@@ -179,5 +203,7 @@ pub(super) fn from_operation(record: &OperationRecord) -> Result<Operation, Reco
         is_confirmed: record.is_confirmed,
         drain: record.drain.map(from_drain),
         waits_for: Arc::from(&*record.waits_for),
+        program_started: record.program_started,
+        preflight_check: Arc::from(&*record.preflight_check),
     })
 }

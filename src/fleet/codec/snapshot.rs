@@ -98,6 +98,9 @@ impl FleetState {
         for sweep in self.sweeps() {
             items.write(Item::Sweep((**sweep).clone()))?;
         }
+        for job in self.jobs.all() {
+            items.write(Item::Job(job.clone()))?;
+        }
         for (_, revision) in self.spec_history() {
             items.write(Item::SpecRevision(revision.clone()))?;
         }

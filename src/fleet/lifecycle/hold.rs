@@ -3,7 +3,9 @@
 
 use std::sync::Arc;
 
+use super::{Operation, OperationId, Rollout, RolloutId};
 use crate::{
+    feature::Feature,
     limits::MAX_REASON_BYTES,
     model::{Liveness, Node},
     state::FleetState,
@@ -26,21 +28,37 @@ pub struct OperatorHold {
     pub cordons: bool,
     /// The drain that the operator requested, if any.
     pub drain: Option<DrainRequest>,
+    /// What placed the hold. Below feature level 3, this is always `Operator`.
+    pub owner: HoldOwner,
+}
+
+/// What placed an [`OperatorHold`]. A retry removes only the hold of the attempt that it repeats.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum HoldOwner {
+    /// An operator's command.
+    Operator,
+    /// A requested repair that failed.
+    Operation(OperationId),
+    /// A rollout that failed on the node.
+    Rollout(RolloutId),
 }
 
 impl OperatorHold {
     /// Returns a cordon that does not expire.
     pub(crate) fn cordon(actor: &str, reason: &str, now: LogTime) -> Self {
         let (actor, reason) = (stored(actor, MAX_REASON_BYTES), stored(reason, MAX_REASON_BYTES));
-        Self { actor, reason, since: now, until: None, cordons: true, drain: None }
+        let owner = HoldOwner::Operator;
+        Self { actor, reason, since: now, until: None, cordons: true, drain: None, owner }
     }
 }
 
 /// An operator's or an operation's request to drain a node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct DrainRequest {
     /// When the node's remaining jobs are killed, or `None` to wait until they finish.
     pub deadline: Option<LogTime>,
+    /// Since when the deadline has not been counting down. It moves by that time when it resumes.
+    pub suspended_at: Option<LogTime>,
 }
 
 impl Node {
@@ -66,6 +84,23 @@ impl Node {
 }
 
 impl FleetState {
+    /// Returns whether the node is in maintenance only because `rollout` failed on it.
+    #[doc(hidden)]
+    pub fn is_held_by_rollout(&self, node: &Node, rollout: &Rollout) -> bool {
+        if !self.supports(Feature::TypedReasons) {
+            return rollout.member(node.id.as_str()).is_some_and(|one| node.is_held_for(one));
+        }
+        node.operator_hold().is_some_and(|hold| hold.owner == HoldOwner::Rollout(rollout.id))
+    }
+
+    /// Returns whether the node is in maintenance only because `operation` failed on it.
+    pub(crate) fn is_held_by_operation(&self, node: &Node, operation: &Operation) -> bool {
+        node.operator_hold().is_some_and(|hold| match self.supports(Feature::TypedReasons) {
+            true => hold.owner == HoldOwner::Operation(operation.id),
+            false => hold.reason == operation.message,
+        })
+    }
+
     /// Returns when a faulty or unreachable node in maintenance may be repaired or terminated
     /// automatically again. Returns `None` if the node is healthy or not in maintenance.
     pub fn protection_ends(&self, node: &Node) -> Option<LogTime> {
@@ -95,6 +130,6 @@ impl FleetState {
     pub fn is_outage_expected(&self, node: &Node, now: LogTime) -> bool {
         self.is_protected(node, now)
             || node.is_interruption_near(&self.settings, now)
-            || node.operation().is_some_and(super::Operation::explains_outage)
+            || node.operation().is_some_and(Operation::explains_outage)
     }
 }

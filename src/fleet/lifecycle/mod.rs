@@ -32,12 +32,12 @@ use std::sync::Arc;
 pub use condition::{Condition, ConditionClass, ConditionSource, NEAR_MS};
 pub(crate) use gate::PER_HOUR_PERCENT;
 pub use gate::{Denial, Gate, GateRule, Permit};
-pub use hold::{DrainRequest, OperatorHold};
+pub use hold::{DrainRequest, HoldOwner, OperatorHold};
 pub(crate) use need::Need;
 pub use operation::{
     Cause, FinishedStep, Operation, OperationId, OperationState, Step, StepResult,
 };
-pub(crate) use projection::Projection;
+pub(crate) use projection::{DRAIN_LIMIT_MS, Projection};
 pub use rollout::{
     AGENT_LABEL, AWAIT_IDLE, Member, MemberState, PROGRAMS_LABEL, Readiness, Rollout, RolloutId,
     RolloutLoad, RolloutState,
@@ -65,6 +65,14 @@ pub(crate) struct Lifecycle {
     pub(crate) restarted_at: Option<LogTime>,
     /// When the last host repair ended.
     pub(crate) host_reported_at: Option<LogTime>,
+    /// When the node's drain was last requested. Earlier answers of its witnesses do not count.
+    pub(crate) drain_requested_at: Option<LogTime>,
+    /// When the jobs that a fault has stopped may be evicted.
+    pub(crate) dead_work: DrainRequest,
+    /// When the node last registered with a new boot ID.
+    pub(crate) rebooted_at: Option<LogTime>,
+    /// Whether the machine is being terminated because it was free, and not at a deadline.
+    pub(crate) terminates_if_free: bool,
 }
 
 /// The default lifecycle, used for nodes that have none stored.
@@ -76,6 +84,10 @@ static EMPTY: Lifecycle = Lifecycle {
     released_at: None,
     restarted_at: None,
     host_reported_at: None,
+    drain_requested_at: None,
+    dead_work: DrainRequest { deadline: None, suspended_at: None },
+    rebooted_at: None,
+    terminates_if_free: false,
 };
 
 impl Node {

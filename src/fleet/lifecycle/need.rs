@@ -8,6 +8,7 @@ use super::{
     Cause, Condition, ConditionSource, Operation, OperationId, OperationState, RolloutId, Step,
 };
 use crate::{
+    feature::Feature,
     gpu_driver::GPU_DRIVER_CHECK,
     limits::MAX_REASON_BYTES,
     model::{InstanceState, Liveness, Node},
@@ -67,6 +68,8 @@ impl Need {
             is_confirmed: false,
             drain: None,
             waits_for: Arc::default(),
+            program_started: false,
+            preflight_check: Arc::default(),
         }
     }
 }
@@ -212,8 +215,11 @@ impl FleetState {
 
     /// Plans the sequence of steps for the operation that `need` describes.
     pub(crate) fn steps(&self, node: &Node, need: &Need) -> Vec<Step> {
+        let is_watched = self.supports(Feature::Occupancy) && self.has_agent_witness(node);
         if let Some(rollout) = need.rollout.and_then(|id| self.rollout(id)) {
-            return Self::planned_steps(rollout, node);
+            let mut steps = Self::planned_steps(rollout, node);
+            steps.retain(|step| *step != Step::AwaitIdle || !is_watched);
+            return steps;
         }
         let Need { cause, goal, .. } = *need;
         let mut steps = match (goal, cause) {
@@ -224,9 +230,10 @@ impl FleetState {
             (Step::Preflight | Step::Check, _) => vec![goal],
             _ => vec![Step::Drain, goal, Step::Verify],
         };
-        // A lost node is drained only if its pool uses a webhook, which reports running jobs only
-        // in response to a drain. A workload scheduler can be queried directly.
-        if cause == Cause::Unreachable && !self.has_webhook(node) {
+        // A lost node is drained to ask its webhook, or to wait for the processes that its agent
+        // last reported. A workload scheduler can be queried directly.
+        let waits = self.has_webhook(node) || (is_watched && !self.has_scheduler(node));
+        if cause == Cause::Unreachable && !waits {
             steps.retain(|step| *step != Step::Drain);
         }
         steps

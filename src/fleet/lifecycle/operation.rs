@@ -208,6 +208,10 @@ pub struct Operation {
     pub drain: Option<DrainRequest>,
     /// Why the current step is waiting, for reasons known only to the leader, such as running jobs.
     pub waits_for: Arc<str>,
+    /// Whether a program has started in an attempt that had no result. Needs feature level 3.
+    pub program_started: bool,
+    /// The name of the preflight check that was sent to the agent, if any. Needs feature level 3.
+    pub preflight_check: Arc<str>,
 }
 
 impl Operation {

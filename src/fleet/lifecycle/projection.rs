@@ -7,6 +7,7 @@ use navarch_proto::api::HealthStatus;
 
 use super::{Cause, Condition, Operation, RolloutState, Step};
 use crate::{
+    feature::Feature,
     limits::MAX_FINDINGS,
     model::{Drain, Health, Node, SchedulingState},
     state::FleetState,
@@ -14,7 +15,7 @@ use crate::{
 };
 
 /// How long work may continue on a broken machine, unless its pool sets a limit: one hour.
-pub(super) const DRAIN_LIMIT_MS: u64 = 3_600_000;
+pub(crate) const DRAIN_LIMIT_MS: u64 = 3_600_000;
 
 /// A node's scheduling state and health, as computed from its lifecycle record.
 pub(crate) struct Projection {
@@ -97,6 +98,9 @@ impl FleetState {
         let fault = node.faults().find(|fault| self.is_confirmed(node, fault, now));
         match operation.cause {
             Cause::Interruption => node.interruption(&self.settings, now)?.interrupts_at(),
+            _ if self.supports(Feature::Occupancy) => {
+                self.countdown_ms(node, operation, now).and(operation.drain?.running_deadline())
+            }
             _ if self.stop_reason(node, now).is_some() => None,
             Cause::Fault => own.filter(|_| node.faults().next().is_some()),
             Cause::Unreachable => {
@@ -132,6 +136,8 @@ impl FleetState {
                 let is_near = node.is_interruption_near(&self.settings, now);
                 return node.interruption(&self.settings, now)?.interrupts_at().filter(|_| is_near);
             }
+            // The countdown starts when the operation may run.
+            _ if self.supports(Feature::Occupancy) => None,
             Cause::Orphan | Cause::Preflight | Cause::NotJoined | Cause::Check => None,
             Cause::Planned => {
                 Some(self.rollout_of(operation)?.spec.drain_deadline_ms).filter(|ms| *ms > 0)
@@ -148,7 +154,7 @@ impl FleetState {
     }
 
     /// Returns the `drain_deadline` of the node's pool, if it has one.
-    fn drain_limit_ms(&self, node: &Node) -> Option<u64> {
+    pub(crate) fn drain_limit_ms(&self, node: &Node) -> Option<u64> {
         Some(self.spec_of(node)?.workload.as_ref()?.drain_deadline_ms).filter(|ms| *ms > 0)
     }
 

@@ -1,8 +1,9 @@
 //! Finds the lifecycle changes of a node that need no safety check, because they disrupt nothing:
 //! an operation is created, finishes a step, changes its plan or ends.
 
-use super::{Cause, Condition, Need, Operation, OperationState, Step, StepResult};
+use super::{Cause, Condition, DrainRequest, Need, Operation, OperationState, Step, StepResult};
 use crate::{
+    feature::Feature,
     limits::MAX_REASON_BYTES,
     model::{CommandState, Node},
     state::FleetState,
@@ -25,6 +26,8 @@ pub(crate) enum Transition {
     Restate(Need),
     /// Notes that the current step was started outside the operation.
     MarkStarted,
+    /// Starts, suspends or resumes the countdowns of the operation's drain and of dead work.
+    Count(Option<DrainRequest>, DrainRequest),
     Conclude(StepResult, String),
     Block(String),
     Finish(OperationState, String),
@@ -52,6 +55,15 @@ impl FleetState {
         };
         let has_expired = node.conditions().iter().any(|one| one.is_expired(now));
         next.or(has_expired.then_some(Transition::DropExpiredNotices))
+            .or_else(|| self.next_count(node, now))
+    }
+
+    fn next_count(&self, node: &Node, now: LogTime) -> Option<Transition> {
+        let operation = self.supports(Feature::Occupancy).then(|| node.operation())?;
+        let drain = operation.and_then(|one| self.counted_drain(node, one, now));
+        let dead_work = self.counted_dead_work(node, now);
+        let stored = (operation.and_then(|one| one.drain), node.lifecycle().dead_work);
+        (stored != (drain, dead_work)).then_some(Transition::Count(drain, dead_work))
     }
 
     /// Returns whether the node's machine is terminated or about to be.

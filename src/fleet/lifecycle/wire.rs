@@ -120,7 +120,7 @@ impl FleetState {
 
     /// Returns an operation's API message. Reuse `gate` across a response: it caches pool scans.
     pub fn operation_info(&self, operation: &Operation, gate: &mut Gate<'_>) -> OperationInfo {
-        let mut info = operation.to_info();
+        let mut info = OperationInfo { jobs: self.jobs_of(operation.id), ..operation.to_info() };
         let node =
             self.node(operation.node_id.as_str()).filter(|_| operation.finished_at.is_none());
         let Some((node, step)) = node.zip(operation.step()) else { return info };
@@ -146,10 +146,13 @@ impl FleetState {
         if operation.state == OperationState::Running {
             "waiting".clone_into(&mut info.state);
         }
-        // For a lost node, the check for running jobs is skipped, so that the status message shows
-        // the scheduler's actual report, which is stored in `waits_for`.
-        let is_lost = operation.cause == Cause::Unreachable;
-        let witness = if is_lost { Witness::Idle } else { Witness::Unspecified };
+        // Only the leader knows the node's work, which it names in `waits_for`.
+        let is_observed = operation.cause == Cause::Unreachable || step.ends_work();
+        let witness = if is_observed { Witness::Idle } else { Witness::Unspecified };
+        if step.ends_work() && !operation.waits_for.is_empty() {
+            let deadline = self.operation_deadline(node, operation, gate.now());
+            info.deadline = deadline.map(LogTime::to_timestamp);
+        }
         (info.message, info.next_at) = match gate.check(node, step, witness) {
             Err(denial) => (denial.reason, denial.until.map(LogTime::to_timestamp)),
             Ok(_) if operation.waits_for.is_empty() => (format!("{step} is about to start"), None),
@@ -172,16 +175,17 @@ impl FleetState {
             (Step::Drain, _) if operation.cause == Cause::NotJoined && work.is_empty() => {
                 "waiting for the scheduler to confirm that the machine runs no work"
             }
-            (Step::Drain, SchedulingState::Draining(drain)) => {
+            (Step::Drain, SchedulingState::Draining(_)) => {
                 let work = if work.is_empty() { "the node's work" } else { work };
                 let own = operation.drain.and_then(|one| one.deadline);
-                let stop = own.filter(|_| drain.deadline.is_none());
+                let deadline = self.operation_deadline(node, operation, self.log_time());
+                let stop = own.filter(|_| deadline.is_none());
                 let paused = self.rollout_of(operation).filter(|one| one.state == Paused);
                 let paused = paused.map(|one| format!("rollout {} is paused", one.id));
                 let stop = stop.and_then(|_| self.stop_reason(node, self.log_time()).or(paused));
                 let note = stop.map(|why| format!("; the drain's deadline is suspended: {why}"));
                 let text = format!("waiting for {work} to end{}", note.unwrap_or_default());
-                return (text, drain.deadline);
+                return (text, deadline);
             }
             (Step::LaunchReplacement, _) => {
                 let id = self.instance_of(node).and_then(|one| one.replaced_by.as_ref());
@@ -211,7 +215,13 @@ impl FleetState {
             (Step::Verify, _) => "waiting for a health report",
             (Step::Terminate, _) => "waiting for the provider to confirm the termination",
         };
-        (text.to_owned(), deadline)
+        // While the agent waits for idle GPUs, what matters is when it stops waiting. Level 2 shows
+        // the step's timeout, as release 0.3.0 does.
+        let drain = operation.drain.filter(|_| self.supports(crate::Feature::Occupancy));
+        let of_jobs = drain.and_then(|drain| drain.running_deadline());
+        let of_jobs = of_jobs
+            .filter(|at| matches!(step, Step::ResetGpu | Step::Reboot) && *at > self.log_time());
+        (text.to_owned(), of_jobs.into_iter().chain(deadline).min())
     }
 }
 

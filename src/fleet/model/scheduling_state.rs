@@ -25,7 +25,8 @@ pub struct Drain {
     pub cordoned_before: bool,
     /// Whether the workload system accepted the drain.
     pub accepted: bool,
-    /// Whether the drain finished, as reported by the workload system or by reaching the deadline.
+    /// Whether the leader last saw the node free. Below feature level 3, this is also set at the
+    /// deadline and never cleared. From level 3 on, it permits nothing.
     pub drained: bool,
     /// Whether an unhealthy verdict started the drain. Clearing the verdict then cancels it.
     pub for_verdict: bool,

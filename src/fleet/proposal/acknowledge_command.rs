@@ -45,6 +45,9 @@ pub(super) fn apply(
     if after != command.state {
         let (error, could_not_run) = (&proposal.error, proposal.could_not_run);
         let end = CommandEnd { command: &command, state: after, could_not_run, error };
+        if proposal.program_started {
+            end.record_start(state);
+        }
         commands::finish(state, context, &end, &proposal.output);
     }
     Ok(Accepted { command_id: id.to_string(), ..Accepted::default() })

@@ -109,6 +109,8 @@ fn required_mode(kind: &Kind) -> RequiredMode {
         | Kind::AdvanceSweep(_)
         | Kind::RecordLocations(_)
         | Kind::RecordJobResults(_)
+        | Kind::RecordJobs(_)
+        | Kind::ReopenDrain(_)
         | Kind::ChangeRollout(_)
         | Kind::RecordBackup(_) => RequiredMode::Any,
     }

@@ -1,15 +1,16 @@
 use navarch_proto::fleet::{Accepted, FinishDrain};
 
-use super::shared;
+use super::{lifecycle::stale_drains, shared};
 use crate::{
     event::{Context, EventKind},
+    feature::Feature,
     model::SchedulingStep,
     outcome::Refusal,
     state::FleetState,
 };
 
-/// Marks a drain as finished, as reported by the workload system or after its deadline. The node
-/// accepts no work until it is uncordoned.
+/// Marks a drain as finished, because its node is free or, below feature level 3, its deadline has
+/// passed. The node accepts no work until it is uncordoned.
 pub(super) fn apply(
     proposal: &FinishDrain,
     state: &mut FleetState,
@@ -20,5 +21,8 @@ pub(super) fn apply(
     let next = shared::next_administrative(&node, SchedulingStep::FinishDrain, state.level())?;
     let reason = proposal.reason.as_str();
     shared::set_administrative(state, context, &node, next, reason, EventKind::NodeDrained);
+    if state.supports(Feature::Occupancy) {
+        stale_drains::drop_deadline(state, node.id.as_str());
+    }
     Ok(shared::accepted_node(state, node.id.as_str()))
 }

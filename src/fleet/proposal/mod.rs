@@ -94,7 +94,7 @@ mod user_sessions;
 
 use navarch_proto::fleet::{Accepted, proposal::Kind};
 
-use crate::{event::Context, outcome::Refusal, state::FleetState};
+use crate::{event::Context, feature::Feature, outcome::Refusal, state::FleetState};
 
 pub(crate) fn apply(
     kind: Kind,
@@ -106,7 +106,17 @@ pub(crate) fn apply(
         return dispatch(kind, state, context);
     }
     lifecycle::check_origin(&kind, context)?;
+    let has_countdowns = state.supports(Feature::Occupancy);
+    let can_stop_operations = matches!(
+        kind,
+        Kind::PausePool(_)
+            | Kind::RecordBreaker(_)
+            | Kind::OverrideBreaker(_)
+            | Kind::ChangeRollout(_)
+            | Kind::ApplyFleetSpec(_)
+    );
     let accepted = match kind {
+        Kind::RegisterNode(one) if has_countdowns => lifecycle::jobs::register(one, state, context),
         Kind::CordonNode(proposal) => lifecycle::holds::cordon(proposal, state, context),
         Kind::DrainNode(proposal) => lifecycle::holds::drain(proposal, state, context),
         Kind::UncordonNode(proposal) => lifecycle::holds::uncordon(proposal, state, context),
@@ -118,6 +128,9 @@ pub(crate) fn apply(
         kind => dispatch(kind, state, context),
     }?;
     lifecycle::settle_affected(state, context);
+    if has_countdowns && can_stop_operations {
+        lifecycle::jobs::recount(state, context);
+    }
     Ok(accepted)
 }
 
@@ -140,6 +153,8 @@ fn dispatch(
         Kind::AdvanceSweep(proposal) => lifecycle::sweeps::advance(proposal, state, context),
         Kind::RecordLocations(proposal) => record_locations::apply(&proposal, state, context),
         Kind::RecordJobResults(proposal) => record_job_results::apply(&proposal, state, context),
+        Kind::RecordJobs(proposal) => lifecycle::jobs::apply(&proposal, state, context),
+        Kind::ReopenDrain(proposal) => lifecycle::stale_drains::apply(&proposal, state, context),
         Kind::OpenSession(proposal) => open_session::apply(proposal, state, context),
         Kind::ApplyFleetSpec(proposal) => apply_fleet_spec::apply(proposal, state, context),
         Kind::BeginAdoption(proposal) => begin_adoption::apply(proposal, state, context),

@@ -43,5 +43,8 @@ pub(super) fn apply(
     if level == Feature::Operations.level() {
         lifecycle::convert::convert(state, context);
     }
+    if level == Feature::TypedReasons.level() {
+        lifecycle::messages::convert(state);
+    }
     Ok(Accepted::default())
 }

@@ -1,8 +1,8 @@
 use std::sync::Arc;
 
-use navarch_proto::fleet::{Accepted, TerminateInstance};
+use navarch_proto::fleet::{Accepted, TerminateInstance, Witness};
 
-use super::{relaunches, shared};
+use super::{lifecycle::jobs, relaunches, shared};
 use crate::{
     event::{Context, Event, EventKind, Subject},
     lifecycle::Permit,
@@ -25,14 +25,23 @@ pub(super) fn apply(
     shared::check_revision(&what, proposal.instance_revision, instance.revision)?;
     let after =
         shared::next_instance_state(state, &instance, InstanceStep::Terminate, "be terminated")?;
+    let by_operator = !context.is_by_controller();
     if after != instance.state {
-        let by_operator = !context.is_by_controller();
         let permit =
             state.gate(context.now).check_instance(&instance, by_operator).map_err(|denial| {
                 let message = denial.reason;
                 if by_operator { Refusal::precondition(message) } else { Refusal::stale(message) }
             })?;
         terminate(state, context, &instance, &proposal.reason, &permit);
+    }
+    // Repeating a termination with `--force` stops its wait for work that has started since.
+    let is_news = after != instance.state || proposal.witness() == Witness::Busy;
+    if let Some(node) = state.node_of_instance(instance.id.as_str()).cloned()
+        && by_operator
+        && is_news
+    {
+        jobs::note_termination(state, &node, proposal.witness());
+        jobs::record_ended(state, context, &node, &proposal.jobs, &proposal.reason);
     }
     Ok(shared::accepted_instance(state, instance.id.as_str()))
 }

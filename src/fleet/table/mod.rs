@@ -17,6 +17,7 @@ mod gpu_record_table;
 mod history_table;
 mod index;
 mod instance_table;
+mod job_table;
 mod node_table;
 
 pub(crate) use command_table::CommandTable;
@@ -25,4 +26,5 @@ pub(crate) use gpu_record_table::GpuRecordTable;
 pub(crate) use history_table::HistoryTable;
 pub(crate) use index::Index;
 pub(crate) use instance_table::InstanceTable;
+pub(crate) use job_table::JobTable;
 pub(crate) use node_table::NodeTable;

@@ -1,6 +1,7 @@
 use std::{fmt::Display, sync::Arc};
 
 use http::{Method, Request, StatusCode, header::CONTENT_TYPE};
+use jiff::Timestamp;
 use navarch_host::Clock;
 use navarch_outbound::{Reply, quote};
 use reqwest::Url;
@@ -108,6 +109,12 @@ impl Api {
 
     pub(super) fn clock(&self) -> &Clock {
         &self.transport.clock
+    }
+
+    /// Returns the current time in the format of the API's timestamps.
+    pub(super) fn now(&self) -> String {
+        let now = Timestamp::from_millisecond(i64::try_from(self.clock().wall_ms()).unwrap_or(0));
+        now.unwrap_or_default().strftime("%Y-%m-%dT%H:%M:%SZ").to_string()
     }
 
     /// Sends a request with an optional media type and body.

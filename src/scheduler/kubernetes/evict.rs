@@ -3,11 +3,12 @@ use reqwest::StatusCode;
 use serde_json::json;
 
 use super::{
-    api::{Api, Status, decode, refused},
+    api::{Api, Patch, Status, decode, refused},
     node::Node,
     pod::{NOT_TERMINATED, Pod, Role},
+    returns::Returns,
 };
-use crate::{Eviction, SchedulerError};
+use crate::{Ending, Eviction, SchedulerError, Work};
 
 /// The maximum number of Pods listed in an error message.
 const MAX_LISTED_PODS: usize = 3;
@@ -25,25 +26,34 @@ enum Outcome {
 /// node. A snapshot lists a reschedulable Pod without GPUs only while that Pod is terminating, and
 /// the last snapshot may predate the eviction. This call therefore fails while such a Pod is
 /// terminating.
-pub(super) async fn evict(api: &Api, node: &str, eviction: Eviction) -> Result<(), SchedulerError> {
+pub(super) async fn evict(
+    api: &Api,
+    returns: &Returns,
+    node: &str,
+    eviction: Eviction,
+) -> Result<(), SchedulerError> {
     let now_ms = api.transport().clock.wall_ms();
-    let has_to_leave = |pod: Pod| {
-        let leaves = match (eviction, pod.role()) {
-            (Eviction::Graceful, _) if pod.is_still_protected(now_ms) => false,
-            (_, Role::NodeBound) | (Eviction::Graceful, Role::RunToCompletion) => false,
-            (_, Role::Reschedulable) | (Eviction::Everything, Role::RunToCompletion) => true,
-        };
-        leaves.then_some(pod)
+    let has_to_leave = |pod: &Pod| match (eviction, pod.role()) {
+        _ if returns.has_returned(node, &pod.identity()) => false,
+        (Eviction::Graceful, _) if pod.is_still_protected(now_ms) => false,
+        (_, Role::NodeBound) | (Eviction::Graceful, Role::RunToCompletion) => false,
+        (_, Role::Reschedulable) | (Eviction::Everything, Role::RunToCompletion) => true,
     };
-    let selector = format!("spec.nodeName={node},{NOT_TERMINATED}");
-    let pods = api.list("pods", &selector, has_to_leave).await?;
+    let mut pods = list(api, node).await?;
+    let all: Vec<Work> = pods.iter().map(Pod::identity).collect();
+    pods.retain(has_to_leave);
     let (mut refusals, mut terminating) = (Vec::new(), Vec::new());
     for pod in &pods {
         let was_terminating = pod.is_terminating();
         let outcome = if was_terminating {
             Outcome::Terminating
         } else {
-            evict_pod(api, pod, eviction).await?
+            let (work, overrides) = (pod.identity(), eviction == Eviction::Everything);
+            let outcome = evict_pod(api, &work, None, overrides).await?;
+            if matches!(outcome, Outcome::Terminating) {
+                returns.record(node, &work, &all);
+            }
+            outcome
         };
         match outcome {
             Outcome::Gone => {}
@@ -76,13 +86,45 @@ pub(super) async fn evict(api: &Api, node: &str, eviction: Eviction) -> Result<(
     Ok(())
 }
 
-/// Evicts one Pod, and deletes it if the eviction is refused after the deadline. Source:
-/// "API-initiated Eviction", Kubernetes documentation.
-async fn evict_pod(api: &Api, pod: &Pod, eviction: Eviction) -> Result<Outcome, SchedulerError> {
-    let (namespace, name) = (&pod.metadata.namespace, &pod.metadata.name);
+/// Evicts one Pod that the last snapshot listed.
+pub(super) async fn end(
+    api: &Api,
+    returns: &Returns,
+    node: &str,
+    pod: &Work,
+    ending: Ending,
+) -> Result<(), SchedulerError> {
+    let all: Vec<Work> = list(api, node).await?.iter().map(Pod::identity).collect();
+    let is_dead = ending == Ending::Dead;
+    let seconds = is_dead.then(|| (pod.grace_ms.min(Ending::DEAD_GRACE_MS) / 1_000).max(1));
+    match evict_pod(api, pod, seconds, !is_dead).await? {
+        Outcome::Refused(why) => Err(SchedulerError::Failed(format!("{}: {why}", pod.id))),
+        Outcome::Gone | Outcome::Terminating => {
+            returns.record(node, pod, &all);
+            Ok(())
+        }
+    }
+}
+
+async fn list(api: &Api, node: &str) -> Result<Vec<Pod>, SchedulerError> {
+    api.list("pods", &format!("spec.nodeName={node},{NOT_TERMINATED}"), Some).await
+}
+
+/// Evicts one Pod, with a shorter grace period if one is given. If `overrides` is set, a Pod whose
+/// eviction is refused is deleted. Source: "API-initiated Eviction", Kubernetes documentation.
+async fn evict_pod(
+    api: &Api,
+    pod: &Work,
+    grace_seconds: Option<u64>,
+    overrides: bool,
+) -> Result<Outcome, SchedulerError> {
+    let (namespace, name) = pod.handle.split_once('/').unwrap_or_default();
     let path = ["api", "v1", "namespaces", namespace, "pods", name];
     // The UID precondition protects a StatefulSet's replacement Pod, which has the same name.
-    let this_pod = json!({ "preconditions": { "uid": pod.metadata.uid } });
+    let mut this_pod = json!({ "preconditions": { "uid": pod.attempt } });
+    if let Some(seconds) = grace_seconds {
+        this_pod["gracePeriodSeconds"] = seconds.into();
+    }
     let body = json!({
         "apiVersion": "policy/v1",
         "kind": "Eviction",
@@ -91,9 +133,21 @@ async fn evict_pod(api: &Api, pod: &Pod, eviction: Eviction) -> Result<Outcome, 
     });
     let reply = api.post(&[&path[..], &["eviction"]].concat(), &body).await?;
     let why = match outcome(&reply)? {
-        Outcome::Refused(why) if eviction == Eviction::Everything => why,
+        Outcome::Refused(why) if overrides => why,
         outcome => return Ok(outcome),
     };
+    // An eviction sets this condition and a deletion does not. Without it, a Job counts the Pod as
+    // failed even if its `podFailurePolicy` ignores disruptions. Source: "Pod disruption
+    // conditions", Kubernetes documentation. The response is ignored, because a role from before
+    // release 0.4.0 lacks the permission, and the Pod has to leave anyway.
+    let disrupted = json!({
+        "metadata": { "uid": pod.attempt },
+        "status": { "conditions": [{
+            "type": "DisruptionTarget", "status": "True", "reason": "DeletionByNavarch",
+            "message": "the deadline of the node's drain has passed", "lastTransitionTime": api.now(),
+        }] },
+    });
+    api.patch(&[&path[..], &["status"]].concat(), Patch::Strategic, &disrupted).await?;
     // The machine will be terminated anyway, and a deleted Pod at least gets its grace period. The
     // Kubernetes documentation recommends deleting Pods that cannot be evicted, as
     // `kubectl drain --disable-eviction` does.

@@ -58,13 +58,14 @@ async fn pod_disruption_budget_blocks_eviction_until_the_deadline() {
     assert_eq!(error_text, "Pod web/a: The disruption budget b needs 1");
     assert_eq!(methods, ["GET", "POST"]);
     let (error_text, methods) =
-        evict(Everything, &[pods(8, false), budget(), (200, json!({}))]).await;
+        evict(Everything, &[pods(8, false), budget(), (200, json!({})), (200, json!({}))]).await;
     assert_eq!(
         (error_text.as_str(), &methods[..]),
-        ("", &["GET", "POST", "DELETE"].map(String::from)[..])
+        ("", &["GET", "POST", "PATCH", "DELETE"].map(String::from)[..])
     );
     let forbidden = refusal(403, "", "User \"navarch\" cannot delete resource \"pods\"");
-    let (error_text, _) = evict(Everything, &[pods(8, false), budget(), forbidden]).await;
+    let (error_text, _) =
+        evict(Everything, &[pods(8, false), budget(), forbidden.clone(), forbidden]).await;
     assert!(
         error_text.contains("budget b") && error_text.contains("scheduler.yaml"),
         "{error_text}"

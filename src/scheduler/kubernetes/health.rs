@@ -1,4 +1,3 @@
-use jiff::Timestamp;
 use reqwest::StatusCode;
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{Value, json};
@@ -33,8 +32,7 @@ pub(super) async fn update_condition(
     let reply = api.get(&["api", "v1", "nodes", node]).await?;
     let current = decode::<Node>(&reply)?.status.conditions;
     let current = current.iter().find(|condition| condition.kind == CONDITION);
-    let now = Timestamp::from_millisecond(i64::try_from(api.clock().wall_ms()).unwrap_or(0));
-    let now = now.unwrap_or_default().strftime("%Y-%m-%dT%H:%M:%SZ").to_string();
+    let now = api.now();
     let Some(condition) = condition(current, why, &now) else { return Ok(()) };
     let patch = json!({ "status": { "conditions": [condition] } });
     let path = ["api", "v1", "nodes", node, "status"];

@@ -10,7 +10,8 @@
 //! | `node` | a node's machine IDs and cordon state |
 //! | `pod` | which Pods count as work, and which can be rescheduled |
 //! | `waiting`, `gang`, `devices`, `quantity` | what pending Pods need |
-//! | `hold`, `evict`, `health` | updates to nodes and Pods |
+//! | `hold`, `evict`, `health`, `events` | updates to nodes and Pods |
+//! | `returns` | Pods that come back after their eviction |
 //! | `topology` | the labels that state a node's location |
 //! | `finished` | the results of terminated Pods |
 //!
@@ -31,13 +32,15 @@
 //!
 //! A node without work may therefore still have other Pods to evict. [`Scheduler::evict`] fails
 //! with their names until they are gone or, after the deadline, until they are terminating.
-//! [`Eviction::Everything`] evicts all Pods except those in the first and third rows.
+//! [`Eviction::Everything`] evicts all Pods except those in the first and third rows. Neither
+//! kind of eviction is repeated for a Pod that its owner has created on the same node again.
 
 mod api;
 #[cfg(test)]
 mod api_test;
 mod cache;
 mod devices;
+mod events;
 mod evict;
 #[cfg(test)]
 mod evict_test;
@@ -59,6 +62,7 @@ mod pod;
 mod pod_test;
 mod quantity;
 mod reader;
+mod returns;
 mod snapshot;
 #[cfg(test)]
 mod snapshot_test;
@@ -88,9 +92,10 @@ use self::{
     devices::Devices,
     kubeconfig::Settings,
     reader::{Objects, Reader},
+    returns::Returns,
     transport::Transport,
 };
-use crate::{Eviction, FinishedWork, Scheduler, SchedulerError, Snapshot};
+use crate::{Ending, Eviction, FinishedWork, Scheduler, SchedulerError, Snapshot, Work};
 
 /// Options for connecting to a Kubernetes cluster.
 pub struct KubernetesOptions {
@@ -116,6 +121,7 @@ pub struct Kubernetes {
     connection: Mutex<Arc<Connection>>,
     /// Whether a call has failed since the kubeconfig was last read.
     has_failed: AtomicBool,
+    returns: Returns,
 }
 
 /// The client and the caches for one version of the kubeconfig.
@@ -143,7 +149,12 @@ impl Kubernetes {
     pub fn new(options: KubernetesOptions) -> Result<Self, SchedulerError> {
         let settings = Settings::load(&options).map_err(SchedulerError::Refused)?;
         let connection = Mutex::new(Connection::new(settings, &options)?);
-        Ok(Self { options, connection, has_failed: AtomicBool::new(false) })
+        Ok(Self {
+            options,
+            connection,
+            has_failed: AtomicBool::new(false),
+            returns: Returns::default(),
+        })
     }
 
     /// Returns the connection. After a failure, it is replaced if the kubeconfig has changed.
@@ -200,7 +211,10 @@ impl Scheduler for Kubernetes {
             }
             _ => None,
         };
-        Ok(snapshot::build(&nodes, &pods, devices.as_ref(), self.options.clock.wall_ms()))
+        let now_ms = self.options.clock.wall_ms();
+        let mut snapshot = snapshot::build(&nodes, &pods, devices.as_ref(), now_ms);
+        self.returns.mark(&mut snapshot);
+        Ok(snapshot)
     }
 
     async fn hold(&self, node: &str, reason: &str) -> Result<(), SchedulerError> {
@@ -212,7 +226,24 @@ impl Scheduler for Kubernetes {
     }
 
     async fn evict(&self, node: &str, eviction: Eviction) -> Result<(), SchedulerError> {
-        self.record(evict::evict(&self.connection()?.api, node, eviction).await)
+        self.record(evict::evict(&self.connection()?.api, &self.returns, node, eviction).await)
+    }
+
+    fn ends_single_jobs(&self) -> bool {
+        true
+    }
+
+    async fn end(&self, node: &str, pod: &Work, ending: Ending) -> Result<(), SchedulerError> {
+        self.record(evict::end(&self.connection()?.api, &self.returns, node, pod, ending).await)
+    }
+
+    async fn notify_owner(
+        &self,
+        pod: &Work,
+        topic: &str,
+        text: &str,
+    ) -> Result<(), SchedulerError> {
+        self.record(events::create(&self.connection()?.api, pod, topic, text).await)
     }
 
     async fn remove(&self, node: &str) -> Result<(), SchedulerError> {

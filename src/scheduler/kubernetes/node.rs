@@ -31,7 +31,8 @@ const AUTOSCALER_TAINTS: [(&str, &str); 3] = [
 
 /// The resource names of whole GPUs. Sources: "Schedule GPUs", Kubernetes documentation; the README
 /// of Intel's GPU plugin.
-const GPUS: [&str; 4] = ["nvidia.com/gpu", "amd.com/gpu", "gpu.intel.com/i915", "gpu.intel.com/xe"];
+pub(super) const GPUS: [&str; 4] =
+    ["nvidia.com/gpu", "amd.com/gpu", "gpu.intel.com/i915", "gpu.intel.com/xe"];
 /// Substrings that identify extended resources as network devices rather than accelerators.
 const NETWORK_DEVICES: [&str; 4] = ["rdma", "/efa", "sriov", "/pod-eni"];
 

@@ -3,7 +3,11 @@ use std::collections::BTreeMap;
 use jiff::{SignedDuration, Timestamp};
 use serde::Deserialize;
 
-use super::{gang::GangKeys, node::our_taint, quantity};
+use super::{
+    gang::GangKeys,
+    node::{GPUS, our_taint},
+    quantity,
+};
 use crate::{
     Requirement, Resources, Toleration, Work,
     waiting::{add, raise},
@@ -13,6 +17,9 @@ use crate::{
 /// all containers have stopped, even for a deleted Pod. Sources: "Field Selectors" and "Pod
 /// Lifecycle", Kubernetes documentation.
 pub(super) const NOT_TERMINATED: &str = "status.phase!=Succeeded,status.phase!=Failed";
+
+/// The default of `terminationGracePeriodSeconds`. Source: "Pod Lifecycle", Kubernetes documentation.
+const DEFAULT_GRACE_SECONDS: i64 = 30;
 
 /// The owner kinds that recreate an evicted Pod on another node. A Job also does, but loses the
 /// Pod's progress.
@@ -40,10 +47,12 @@ pub(super) struct Metadata {
 }
 
 #[derive(Default, Deserialize)]
-#[serde(default)]
+#[serde(default, rename_all = "camelCase")]
 pub(super) struct Owner {
+    api_version: String,
     pub kind: String,
     pub name: String,
+    uid: String,
     controller: bool,
 }
 
@@ -84,6 +93,7 @@ pub(super) struct Spec {
     pub tolerations: Vec<Toleration>,
     pub scheduler_name: String,
     active_deadline_seconds: Option<u64>,
+    termination_grace_period_seconds: Option<i64>,
 }
 
 #[derive(Default, Deserialize)]
@@ -150,15 +160,23 @@ pub(super) struct Status {
 }
 
 #[derive(Default, Deserialize)]
-#[serde(default)]
+#[serde(default, rename_all = "camelCase")]
 pub(super) struct ContainerStatus {
     pub state: ContainerState,
+    last_state: ContainerState,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
 pub(super) struct ContainerState {
     pub terminated: Option<Termination>,
+    waiting: Option<Waiting>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Waiting {
+    reason: String,
 }
 
 #[derive(Default, Deserialize)]
@@ -216,10 +234,8 @@ impl Pod {
         if self.is_daemon() {
             return Role::NodeBound;
         }
-        let fixed = matches!(&*annotations.safe_to_evict, "false" | "on-completion")
-            || annotations.do_not_disrupt == "true";
         let is_disposable = annotations.safe_to_evict == "true" && !self.has_devices();
-        if fixed || !(is_disposable || RESCHEDULING_OWNERS.contains(&owner)) {
+        if self.is_fixed() || !(is_disposable || RESCHEDULING_OWNERS.contains(&owner)) {
             return Role::RunToCompletion;
         }
         // A Pod that tolerates Navarch's cordon taint is not evicted, because it would return to
@@ -277,7 +293,55 @@ impl Pod {
         // running.
         let ends_by_ms = deleted_by_ms.or_else(deadline_ms).filter(|at| *at > now_ms);
         let is_work = is_leaving || self.is_always_work() || self.is_still_protected(now_ms);
-        is_work.then(|| Work { id: self.id(), ends_by_ms, ..Work::default() })
+        is_work.then(|| Work {
+            ends_by_ms,
+            stops_by_ms: deleted_by_ms,
+            crashed_ms: self.crashed_ms(now_ms).filter(|_| self.has_devices()),
+            is_movable: self.role() == Role::Reschedulable && !self.is_still_protected(now_ms),
+            is_protected: self.is_fixed() || self.is_still_protected(now_ms),
+            ..self.identity()
+        })
+    }
+
+    /// Returns the fields of the Pod's work that never change.
+    pub(super) fn identity(&self) -> Work {
+        let Metadata { namespace, name, uid, .. } = &self.metadata;
+        let gpus = self.requests().into_iter().filter(|(name, _)| GPUS.contains(&name.as_str()));
+        let seconds = self.spec.termination_grace_period_seconds.unwrap_or(DEFAULT_GRACE_SECONDS);
+        Work {
+            id: self.id(),
+            handle: format!("{namespace}/{name}"),
+            attempt: uid.clone(),
+            owner: self.owner().map(|one| crate::Owner {
+                api_version: one.api_version.clone(),
+                kind: one.kind.clone(),
+                name: one.name.clone(),
+                uid: one.uid.clone(),
+            }),
+            gpus: gpus.filter_map(|(_, count)| u32::try_from(count).ok()).max().unwrap_or(0),
+            grace_ms: u64::try_from(seconds).unwrap_or(1).saturating_mul(1_000),
+            ..Work::default()
+        }
+    }
+
+    /// Returns when a container that the kubelet keeps restarting last exited. Source: "How Pods
+    /// handle problems with containers", Kubernetes documentation.
+    fn crashed_ms(&self, now_ms: u64) -> Option<u64> {
+        let all = self.status.container_statuses.iter().chain(&self.status.init_container_statuses);
+        let is_looping = |one: &&ContainerStatus| {
+            one.state.waiting.as_ref().is_some_and(|one| one.reason == "CrashLoopBackOff")
+        };
+        let exited_ms = |one: &ContainerStatus| {
+            milliseconds(one.last_state.terminated.as_ref()?.finished_at.as_deref()?)
+        };
+        all.filter(is_looping).map(|one| exited_ms(one).unwrap_or(now_ms)).max()
+    }
+
+    /// Returns whether an annotation forbids evicting the Pod for as long as it runs.
+    fn is_fixed(&self) -> bool {
+        let annotations = &self.metadata.annotations;
+        matches!(&*annotations.safe_to_evict, "false" | "on-completion")
+            || annotations.do_not_disrupt == "true"
     }
 
     /// Returns whether the Pod uses an extended resource or a resource claim.

@@ -7,7 +7,7 @@ use std::{
 
 use super::{devices::Devices, node::Node, pod::Pod, waiting};
 use crate::{
-    SchedulerNode, Snapshot, WaitingWork,
+    SchedulerNode, Snapshot, WaitingWork, Work,
     waiting::{add, subtract},
 };
 
@@ -53,7 +53,10 @@ fn add_pod(node: &mut SchedulerNode, pod: &Pod, now_ms: u64) {
     }
     let is_held = node.cordoned_by_us.is_some() || node.cordoned_by_others.is_some();
     match (pod.work(is_held, now_ms), &mut node.shape) {
-        (Some(work), _) => node.work.push(work),
+        (Some(work), _) => {
+            let is_protected = work.is_protected || node.protection.is_some();
+            node.work.push(Work { is_protected, ..work });
+        }
         (None, Some(shape)) if pod.is_daemon() => {
             subtract(&mut shape.resources, &pod.requests(), 1)
         }

@@ -7,11 +7,11 @@ use navarch_outbound::{Reply, TransportError, Trust, client, exchange_up_to, quo
 use reqwest::{Client, Method, StatusCode, Url};
 use secrecy::ExposeSecret as _;
 use serde::{Deserialize, de::DeserializeOwned, de::IgnoredAny};
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::task;
 
 use super::SlurmOptions;
-use crate::SchedulerError;
+use crate::{SchedulerError, Signal};
 
 /// The supported REST API versions, which cover Slurm 23.11 to 26.05. Slurm drops each version two
 /// years after its release. Sources: "REST API Client Writing Guide" and "OpenAPI Plugin Release
@@ -26,6 +26,7 @@ pub(super) const BUSY: i64 = 2016;
 pub(super) const NO_SUCH_NODE: i64 = 2018;
 /// The error that RESUME returns for a node that is not drained.
 pub(super) const NOT_DRAINED: i64 = 2028;
+const JOB_FINISHED: [i64; 2] = [2021, 2084];
 const NO_TOKEN: i64 = 1007;
 const ACCESS_DENIED: [i64; 2] = [2002, 2010];
 
@@ -99,7 +100,7 @@ impl Api {
         T: DeserializeOwned + Send + 'static,
     {
         let path = ["slurmdb", &self.version().await?, kind, ""];
-        decode_list(self.send(Method::GET, &path, None).await?, kind).await
+        decode_list(self.send(Method::GET, &path, &[], None).await?, kind).await
     }
 
     /// Returns the objects at `path`, or an empty list if none exist. Slurm reports a missing
@@ -126,11 +127,29 @@ impl Api {
         known: &[i64],
     ) -> Result<Option<i64>, SchedulerError> {
         let reply = self.call(method, &["node", node], body).await?;
-        let answer: Answer = decode(&reply)?;
-        match answer.errors.first() {
-            Some(problem) if !known.contains(&problem.error_number) => Err(refused(problem)),
-            problem => Ok(problem.map(|problem| problem.error_number)),
-        }
+        outcome(&reply, known)
+    }
+
+    /// Signals a job's steps or its batch script. Without `flags`, slurmrestd signals both, which
+    /// ends a script that has no handler. Without `signal`, the same request cancels the job.
+    pub(super) async fn signal(&self, job: &str, signal: Signal) -> Result<(), SchedulerError> {
+        let flags = if signal.is_for_script { "BATCH_JOB" } else { "FULL_STEPS_ONLY" };
+        let (version, query) =
+            (self.version().await?, [("signal", signal.name()), ("flags", flags)]);
+        let reply =
+            self.send(Method::DELETE, &["slurm", &version, "job", job], &query, None).await?;
+        outcome(&reply, &JOB_FINISHED).map(drop)
+    }
+
+    /// Replaces a job's `AdminComment`. A job that has finished is not an error.
+    pub(super) async fn set_admin_comment(
+        &self,
+        job: &str,
+        text: &str,
+    ) -> Result<(), SchedulerError> {
+        let body = json!({ "admin_comment": text });
+        outcome(&self.call(Method::POST, &["job", job], Some(&body)).await?, &JOB_FINISHED)
+            .map(drop)
     }
 
     async fn call(
@@ -147,7 +166,7 @@ impl Api {
         }
         let version = self.version().await?;
         let path = [&["slurm", &version][..], path].concat();
-        let reply = self.send(method, &path, body).await?;
+        let reply = self.send(method, &path, &[], body).await?;
         if reply.status == StatusCode::NOT_FOUND {
             // Slurm was upgraded and no longer serves the API version in use, so the next call
             // negotiates a version again.
@@ -168,7 +187,7 @@ impl Api {
     }
 
     async fn negotiate_version(&self) -> Result<u32, SchedulerError> {
-        let reply = self.send(Method::GET, &["openapi", "v3"], None).await?;
+        let reply = self.send(Method::GET, &["openapi", "v3"], &[], None).await?;
         let not_slurmrestd = || {
             let (server, detail) = (&self.server, quote(&reply.body));
             SchedulerError::Refused(format!(
@@ -202,6 +221,7 @@ impl Api {
         &self,
         method: Method,
         path: &[&str],
+        query: &[(&str, &str)],
         body: Option<&Value>,
     ) -> Result<Reply, SchedulerError> {
         let SlurmOptions { credential, user, environment, clock, timeout, .. } = &self.options;
@@ -211,6 +231,9 @@ impl Api {
         // Getting the path segments cannot fail, because every HTTP URL has a path.
         if let Ok(mut segments) = url.path_segments_mut() {
             segments.pop_if_empty().extend(path);
+        }
+        for (name, value) in query {
+            url.query_pairs_mut().append_pair(name, value);
         }
         let request = self.client.request(method, url);
         let request = request.header("x-slurm-user-token", token.expose_secret());
@@ -225,6 +248,14 @@ impl Api {
                 TransportError::Lost(why) => format!("slurmrestd at {server}: {why}"),
             })
         })
+    }
+}
+
+/// Returns the error of a change. An error number listed in `known` is returned as a value instead.
+fn outcome(reply: &Reply, known: &[i64]) -> Result<Option<i64>, SchedulerError> {
+    match decode::<Answer>(reply)?.errors.first() {
+        Some(problem) if !known.contains(&problem.error_number) => Err(refused(problem)),
+        problem => Ok(problem.map(|problem| problem.error_number)),
     }
 }
 

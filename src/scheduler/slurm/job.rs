@@ -8,9 +8,12 @@ use super::{
     resources::{GPU, constraint, count, generic},
 };
 use crate::{
-    Resources, WaitingWork, Work,
+    Resources, Signal, WaitingWork, Work,
     waiting::{CPU, MEMORY, raise},
 };
+
+/// The default time between SIGTERM and SIGKILL. Source: `KillWait` in slurm.conf(5).
+const KILL_WAIT_MS: u64 = 30_000;
 
 /// The states of jobs that have left their nodes. Any additional state, such as `COMPLETING`, means
 /// that the job still occupies them. Source: "Job State Codes", Slurm documentation.
@@ -139,6 +142,13 @@ pub(super) struct Job {
     time_limit: Number,
     #[serde(default)]
     pub(super) end_time: Number,
+    #[serde(default)]
+    comment: String,
+    #[serde(default)]
+    pub(super) admin_comment: String,
+    /// The generic resources that the job holds on each of its nodes, such as `gpu:h100:2(IDX:0-1)`.
+    #[serde(default)]
+    gres_detail: Vec<String>,
 }
 
 /// An optional number, which Slurm encodes either plainly or with `set` and `infinite` flags.
@@ -206,7 +216,9 @@ impl Job {
         }
     }
 
-    pub(super) fn work(&self) -> Work {
+    /// Returns the job as work on the node at `position` in its host list.
+    pub(super) fn work(&self, position: usize) -> Work {
+        let held = self.gres_detail.get(position).and_then(|text| generic(text).remove(GPU));
         // The end time is ignored without a time limit, because Slurm then sets it a year ahead.
         let ends = self.time_limit.0.and(self.end_time.0);
         Work {
@@ -214,6 +226,12 @@ impl Job {
             user: self.user_name.clone(),
             name: self.name.clone(),
             ends_by_ms: ends.map(|at| at.saturating_mul(1_000)),
+            handle: self.job_id.to_string(),
+            attempt: self.restart_cnt.count().to_string(),
+            gpus: held.and_then(|gpus| u32::try_from(gpus).ok()).unwrap_or(0),
+            grace_ms: KILL_WAIT_MS,
+            signal: Signal::requested_by(&self.comment),
+            ..Work::default()
         }
     }
 

@@ -59,6 +59,9 @@ use self::{
 };
 use crate::{Eviction, FinishedWork, OWN_REASON, Scheduler, SchedulerError, Snapshot, Work};
 
+/// Navarch adds nothing to a job's comment beyond this length, because a job can span many nodes.
+const MAX_COMMENT_BYTES: usize = 1_000;
+
 /// Options for connecting to a Slurm cluster.
 pub struct SlurmOptions {
     /// The URL of slurmrestd, such as `http://slurm:6820`.
@@ -148,8 +151,10 @@ impl Slurm {
                     })?;
                     // A node that joined after the nodes were listed is skipped here, and appears
                     // in the next snapshot.
-                    for at in names_of_job.iter().filter_map(|name| names.get(name.as_str())) {
-                        snapshot.nodes[*at].work.push(job.work());
+                    for (position, name) in names_of_job.iter().enumerate() {
+                        if let Some(at) = names.get(name.as_str()) {
+                            snapshot.nodes[*at].work.push(job.work(position));
+                        }
                     }
                 }
                 Placement::Waits => {
@@ -176,7 +181,7 @@ impl Scheduler for Slurm {
     async fn snapshot(&self) -> Result<Snapshot, SchedulerError> {
         let nodes: Vec<Node> = self.api.list("nodes").await?;
         let jobs: Vec<Job> = self.api.list("jobs").await?;
-        let busy: Vec<bool> = nodes.iter().map(Node::is_busy).collect();
+        let uses: Vec<_> = nodes.iter().map(|node| (node.is_busy(), node.used_gpus())).collect();
         let nodes = nodes.into_iter().map(Node::describe).collect();
         let (limits, warning) = self.limits.read(&self.api, &self.clock, &jobs).await;
         let mut snapshot = Snapshot { nodes, waiting: Vec::new(), warning };
@@ -189,7 +194,11 @@ impl Scheduler for Slurm {
                 .waiting
                 .iter()
                 .any(|work| work.per_node.contains_key(GPU) || work.total.contains_key(GPU));
-        for (node, is_busy) in snapshot.nodes.iter_mut().zip(busy) {
+        for (node, (is_busy, used_gpus)) in snapshot.nodes.iter_mut().zip(uses) {
+            // Slurm leaves `gres_detail` empty if it tracks only the number of GPUs, not their files.
+            if let [only @ Work { gpus: 0, .. }] = &mut node.work[..] {
+                only.gpus = used_gpus;
+            }
             node.gpus = node.gpus.or(counts_gpus.then_some(0));
             if is_busy && node.work.is_empty() {
                 // The node is busy but no job is listed for it. Either the job finished between the
@@ -241,6 +250,28 @@ impl Scheduler for Slurm {
             }
             _ => Ok(()),
         }
+    }
+
+    async fn signal(&self, job: &Work) -> Result<(), SchedulerError> {
+        match job.signal {
+            Some(signal) => self.api.signal(&job.handle, signal).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Appends to the job's `AdminComment`, which survives a requeue.
+    async fn notify_owner(&self, job: &Work, _: &str, text: &str) -> Result<(), SchedulerError> {
+        if job.handle.is_empty() {
+            return Ok(());
+        }
+        let found: Vec<Job> = self.api.find(&["job", &job.handle]).await?;
+        let found = found.into_iter().find(|one| one.job_id.to_string() == job.handle);
+        let Some(Job { admin_comment: old, .. }) = found else { return Ok(()) };
+        if old.contains(text) || old.len() > MAX_COMMENT_BYTES {
+            return Ok(());
+        }
+        let separator = if old.is_empty() { "" } else { "; " };
+        self.api.set_admin_comment(&job.handle, &format!("{old}{separator}{text}")).await
     }
 
     async fn remove(&self, node: &str) -> Result<(), SchedulerError> {

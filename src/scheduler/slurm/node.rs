@@ -97,6 +97,8 @@ pub(super) struct Node {
     #[serde(default)]
     gres: String,
     #[serde(default)]
+    gres_used: String,
+    #[serde(default)]
     cpus: Number,
     #[serde(default)]
     effective_cpus: Number,
@@ -149,6 +151,11 @@ impl Node {
 
     pub(super) fn is_busy(&self) -> bool {
         self.is(&["ALLOCATED", "MIXED", "COMPLETING"])
+    }
+
+    /// Returns the number of the node's GPUs that jobs hold.
+    pub(super) fn used_gpus(&self) -> u32 {
+        generic(&self.gres_used).get(GPU).and_then(|gpus| u32::try_from(*gpus).ok()).unwrap_or(0)
     }
 
     /// Returns whether the node is in an active reservation. Source: "Node state codes" in sinfo(1).

@@ -15,6 +15,11 @@ const MAX_MACHINES: u32 = 100_000;
 const MAX_RATE: f64 = 1_000.0;
 /// The keys of `failures` that describe random failures.
 const RANDOM_KEYS: [&str; 3] = ["per_1000_node_days", "kinds", "invisible_percent"];
+const JOB_KEYS: [&str; 6] =
+    ["pool", "count", "machines", "checkpoint_interval", "restart_time", "hang_timeout"];
+/// The default timeout of NCCL operations in PyTorch, after which a job that hangs exits: 10 minutes.
+/// Source: the documentation of `torch.distributed.init_process_group`.
+const HANG_TIMEOUT_MS: u64 = 600_000;
 const REPAIR_TIME: &str = "host_repair_time";
 
 /// Parses `jobs`, `failures`, `reservation`, `spares` and `skip_idle_time`. `spares` overrides the
@@ -24,8 +29,7 @@ pub(super) fn read(
     fleet: &mut FleetSpec,
     folder: &Path,
 ) -> Option<TrainingPlan> {
-    let jobs = file
-        .sections("jobs", &["pool", "count", "machines", "checkpoint_interval", "restart_time"]);
+    let jobs = file.sections("jobs", &JOB_KEYS);
     let Some(first) = jobs.first() else {
         for key in ["failures", "reservation", "spares", "skip_idle_time"]
             .into_iter()
@@ -145,6 +149,9 @@ fn read_jobs(sections: &[Section<'_>], pool: &PoolSpec) -> Option<Vec<JobPlan>> 
                 .duration_ms("checkpoint_interval", Zero::Refused)
                 .unwrap_or(HOUR_MS),
             restart_ms: section.duration_ms("restart_time", Zero::Allowed).unwrap_or(300_000),
+            hang_timeout_ms: section
+                .duration_ms("hang_timeout", Zero::Allowed)
+                .unwrap_or(HANG_TIMEOUT_MS),
         };
         let count = section.whole("count", 1..=MAX_MACHINES).unwrap_or(1);
         needed += u64::from(count) * u64::from(job.machines);

@@ -14,7 +14,8 @@ const RIGHT: f64 = 10.0;
 const TOP: f64 = 12.0;
 const BOTTOM: f64 = 24.0;
 /// A colorblind-safe palette.
-const COLORS: [&str; 6] = ["#0072b2", "#d55e00", "#009e73", "#cc79a7", "#e69f00", "#1b1f24"];
+const COLORS: [&str; 7] =
+    ["#0072b2", "#d55e00", "#009e73", "#cc79a7", "#e69f00", "#1b1f24", "#56b4e9"];
 
 /// A time series chart.
 pub(super) struct Chart<'a> {

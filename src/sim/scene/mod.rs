@@ -3,10 +3,10 @@ mod agent_calls;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
+use navarch_api::LocalApi;
 use navarch_cluster::ReplicaId;
 use navarch_controllers::{ControllerParts, Notifiers, Providers};
 use navarch_fleet::{FleetState, LogTime, Node, dollars};
-use navarch_health::HealthEvaluator;
 use navarch_host::{Clock, FakeClock, SharedRng, SystemSpawner};
 use navarch_notify::{NotificationTargets, Observers};
 use navarch_proto::{
@@ -41,6 +41,9 @@ use super::{
 
 /// Interval at which simulated agents are polled, in milliseconds.
 const TICK_MS: u64 = 1_000;
+/// The simulated time after a fast-forward. The scheduler is polled in its first tick, and the other
+/// controllers use the result in the second.
+const WAKE_MS: u64 = 2 * TICK_MS;
 /// How often the fake clock yields to other tasks before time moves on. The count must cover the
 /// longest chain of tasks that wake each other.
 const YIELDS_PER_STEP: usize = 16;
@@ -58,7 +61,7 @@ pub(super) struct Scene {
     pub(super) agents: Arc<Agents>,
     pub(super) clouds: BTreeMap<String, Arc<Cloud>>,
     bills: Arc<CostReport>,
-    judge: HealthEvaluator,
+    api: LocalApi,
     /// The random number generator that selects the nodes for a timeline step.
     pub(super) rng: SharedRng,
     start_ms: u64,
@@ -99,16 +102,18 @@ impl Scene {
             scenario.training.as_ref().zip(context.hardware.clone()).map(|(plan, hardware)| {
                 Workload::new(scenario, plan, hardware, Arc::clone(&agents), &[3, 4].map(rng))
             });
+        let liveness = Arc::<Liveness>::default();
+        let spawner = Arc::clone(&context.spawner);
         let scene = Self {
+            api: LocalApi::new(store.clone(), Arc::clone(&liveness), spawner, rng(5)),
             workload,
             invariants: SpareInvariants::default(),
             time,
             store,
-            liveness: Arc::default(),
+            liveness,
             agents,
             clouds: clouds(scenario, &context),
             bills: Arc::clone(&context.bills),
-            judge: HealthEvaluator::default(),
             rng: rng(1),
             start_ms: scenario.start_ms,
             now_ms: 0,
@@ -137,14 +142,19 @@ impl Scene {
             .with(Arc::new(Pushed::default()))
             .with(Arc::new(Heartbeats::new(Arc::clone(&liveness))));
         let metrics = Arc::new(metrics);
+        // No real workload system is notified about simulated nodes. The drains of a pool without
+        // jobs therefore finish immediately.
+        let mut notifiers = Notifiers::built_by(Box::new(|_| Ok(NotificationTargets::noop())));
+        if let Some(scheduler) = self.workload.as_ref().map(|one| Arc::clone(&one.scheduler)) {
+            notifiers =
+                notifiers.with_schedulers(Box::new(move |_| Ok(Arc::clone(&scheduler) as _)));
+        }
         let parts = ControllerParts {
             liveness: Arc::clone(&liveness),
             providers,
             metrics,
             autoscalers: Autoscalers::default(),
-            // Notifiers are always no-ops, so that no real workload system is notified about
-            // simulated nodes. Drains therefore finish immediately.
-            notifiers: Arc::new(Notifiers::built_by(Box::new(|_| Ok(NotificationTargets::noop())))),
+            notifiers: Arc::new(notifiers),
             observers: Observers::default(),
         };
         let parts = LeaderParts {
@@ -166,17 +176,16 @@ impl Scene {
 
     /// Submits a proposal with the actor `operator`.
     pub(super) async fn propose(&self, kind: Kind) -> Result<Committed, ProposeError> {
-        self.propose_as(kind, "operator".to_owned()).await
-    }
-
-    async fn propose_as(&self, kind: Kind, actor: String) -> Result<Committed, ProposeError> {
         let deadline = self.store.clock().now() + PROPOSE_TIMEOUT;
-        self.store.propose(kind, &Author::caller(actor), deadline).await
+        self.store.propose(kind, &Author::caller("operator"), deadline).await
     }
 
     pub(super) async fn apply(&self, spec: &FleetSpec, force: bool) -> Result<(), SimError> {
-        let spec = Some(spec.clone());
-        let apply = ApplyFleetSpec { spec, force, ..ApplyFleetSpec::default() };
+        let mut spec = spec.clone();
+        if let Some(workload) = &self.workload {
+            workload.scheduler.configure(&mut spec);
+        }
+        let apply = ApplyFleetSpec { spec: Some(spec), force, ..ApplyFleetSpec::default() };
         self.propose(Kind::ApplyFleetSpec(apply)).await?;
         Ok(())
     }
@@ -241,14 +250,14 @@ fn clouds(scenario: &Scenario, context: &SharedContext) -> BTreeMap<String, Arc<
 #[async_trait]
 impl SimulationTarget for Scene {
     async fn pass_until(&mut self, at_ms: u64) -> Result<(), SimError> {
-        if at_ms > self.now_ms + TICK_MS {
-            self.skip(at_ms - self.now_ms - TICK_MS);
+        if at_ms > self.now_ms + WAKE_MS {
+            self.skip(at_ms - self.now_ms - WAKE_MS);
         }
         while self.now_ms < at_ms {
             let tick = TICK_MS.min(at_ms - self.now_ms);
             self.time.advance(Duration::from_millis(tick)).await;
             self.now_ms += tick;
-            self.deliver_agent_messages().await?;
+            self.deliver_agent_messages().await;
             self.run_agent_commands().await?;
             self.invariants.check(&self.fleet());
         }

@@ -6,6 +6,7 @@ use super::{
     hardware::Hardware,
     losses::{Cause, Losses, hours},
     plan::JobPlan,
+    scheduler::JobRun,
 };
 
 /// A gang scheduler: a job runs only when it has all of its machines. The scheduler sees only the
@@ -31,6 +32,17 @@ struct Job {
     runs_from_ms: Option<u64>,
     /// The reason that the job is missing a machine.
     waits_for: Cause,
+    /// How often the job has left its machines.
+    stops: u32,
+    hang: Option<Hang>,
+}
+
+/// A job that a failure has stopped, and that has not exited yet.
+struct Hang {
+    /// When the job exits by itself.
+    until_ms: u64,
+    /// The nodes that are out of service, and that the job still occupies.
+    nodes: Vec<String>,
 }
 
 struct Slot {
@@ -54,6 +66,8 @@ impl Jobs {
             gpus: 0,
             runs_from_ms: None,
             waits_for: Cause::Boot,
+            stops: 0,
+            hang: None,
         };
         let slots = plans
             .iter()
@@ -75,6 +89,44 @@ impl Jobs {
     /// Returns the IDs of the nodes that are assigned to jobs.
     pub(super) fn nodes(&self) -> BTreeSet<&str> {
         self.slots.iter().filter_map(|slot| slot.node.as_deref()).collect()
+    }
+
+    /// Returns the job on each node, including the nodes that a job hangs on.
+    pub(super) fn placements(&self) -> BTreeMap<String, JobRun> {
+        let assigned = self.slots.iter().filter_map(|slot| Some((slot.node.as_ref()?, slot.job)));
+        let occupied = self.jobs.iter().enumerate().flat_map(|(index, job)| {
+            job.hang.iter().flat_map(move |hang| hang.nodes.iter().map(move |node| (node, index)))
+        });
+        let run = |(node, job): (&String, usize)| (node.clone(), (job, self.jobs[job].stops));
+        assigned.chain(occupied).map(run).collect()
+    }
+
+    /// Returns the nodes that are out of service, and on which a job hangs.
+    pub(super) fn hung_nodes(&self) -> impl Iterator<Item = &String> {
+        self.jobs.iter().flat_map(|job| &job.hang).flat_map(|hang| &hang.nodes)
+    }
+
+    /// Returns when the next job that hangs exits by itself.
+    pub(super) fn next_exit_ms(&self) -> Option<u64> {
+        self.jobs.iter().filter_map(|job| Some(job.hang.as_ref()?.until_ms)).min()
+    }
+
+    /// Ends the jobs on the `evicted` nodes, and those that have hung until their timeout.
+    pub(super) fn end(&mut self, evicted: &BTreeSet<String>) {
+        for index in 0..self.jobs.len() {
+            let slots = self.slots.iter().filter(|slot| slot.job == index);
+            let hang = self.jobs[index].hang.as_ref();
+            let mut nodes = slots
+                .filter_map(|slot| slot.node.as_ref())
+                .chain(hang.into_iter().flat_map(|hang| &hang.nodes));
+            if hang.is_some_and(|hang| hang.until_ms <= self.counted_ms)
+                || (!evicted.is_empty() && nodes.any(|node| evicted.contains(node)))
+            {
+                self.stop(index, false);
+                self.jobs[index].hang = None;
+                self.jobs[index].stops += 1;
+            }
+        }
     }
 
     pub(super) fn slot_count(&self) -> usize {
@@ -102,7 +154,7 @@ impl Jobs {
         let job =
             self.slots.get(slot).map(|slot| slot.job).filter(|job| self.jobs[*job].gpus > 0)?;
         self.losses.failures += 1;
-        self.stop(job);
+        self.stop(job, breaks_machine);
         let works = |slot: &usize| self.slots[*slot].job == job && !self.is_vacant(*slot);
         let slot =
             (slot..self.slots.len()).chain(0..slot).find(works).filter(|_| breaks_machine)?;
@@ -119,18 +171,28 @@ impl Jobs {
         }
     }
 
-    /// Removes jobs from nodes that are out of service, and fills vacancies with active nodes.
+    /// Takes nodes that are out of service from their jobs, and fills vacancies with active nodes. A
+    /// job that works keeps a node that is only draining.
     pub(super) fn schedule(&mut self, fleet: &FleetState, pool: &str, hardware: &Hardware) {
-        let out: BTreeSet<&str> = fleet
-            .inactive_nodes()
-            .filter(|node| is_out(node))
-            .map(|node| node.id.as_str())
-            .collect();
+        let out: BTreeMap<&str, &Node> =
+            fleet.inactive_nodes().map(|node| (node.id.as_str(), &**node)).collect();
         for slot in 0..self.slots.len() {
-            let left = self.slots[slot].node.take_if(|node| out.contains(node.as_str()));
-            if let Some(node) = left.filter(|_| !self.is_vacant(slot)) {
-                self.stop(self.slots[slot].job);
-                self.vacancies.push(Vacancy { slot, since_ms: self.counted_ms, node });
+            let job = self.slots[slot].job;
+            let seen = self.slots[slot].node.as_deref().and_then(|id| out.get(id));
+            let is_running = self.jobs[job].runs_from_ms.is_some();
+            let Some(seen) = seen.filter(|node| must_leave(node, is_running)) else { continue };
+            let node = seen.id.to_string();
+            self.slots[slot].node = None;
+            if !self.is_vacant(slot) {
+                self.stop(job, !seen.is_gone());
+                self.vacancies.push(Vacancy {
+                    slot,
+                    since_ms: self.counted_ms,
+                    node: node.clone(),
+                });
+            }
+            if let Some(hang) = &mut self.jobs[job].hang {
+                hang.nodes.push(node);
             }
         }
         // A job needs no replacement for a machine that was repaired manually before the control
@@ -176,6 +238,7 @@ impl Jobs {
                 Some(one) if self.slots[one.slot].node.is_some() => {
                     job.waits_for = Cause::Detection
                 }
+                _ if job.hang.is_some() => job.waits_for = Cause::Drain,
                 Some(one) => job.waits_for = cause(&one.node),
                 None if job.gpus > 0 => {
                     job.runs_from_ms = Some(self.counted_ms + job.plan.restart_ms)
@@ -197,17 +260,22 @@ impl Jobs {
         self.vacancies.iter().any(|vacancy| vacancy.slot == slot)
     }
 
-    fn stop(&mut self, job: usize) {
+    /// Stops a job if it is running. With `hangs`, it stays on its machines.
+    fn stop(&mut self, job: usize, hangs: bool) {
         let job = &mut self.jobs[job];
-        let ran_ms =
-            job.runs_from_ms.take().map_or(0, |from_ms| self.counted_ms.saturating_sub(from_ms));
+        let Some(from_ms) = job.runs_from_ms.take() else { return };
+        let (ran_ms, timeout_ms) =
+            (self.counted_ms.saturating_sub(from_ms), job.plan.hang_timeout_ms);
+        let until_ms = self.counted_ms.saturating_add(timeout_ms);
+        job.hang = (hangs && timeout_ms > 0).then(|| Hang { until_ms, nodes: Vec::new() });
         self.losses
             .gpu_hours_lost
             .add(Cause::Checkpoint, job.gpus * (ran_ms % job.plan.checkpoint_interval_ms));
     }
 }
 
-/// Returns whether jobs must leave an inactive node. Jobs stay on a node that is only cordoned.
-fn is_out(node: &Node) -> bool {
-    node.health.latched || node.is_lost() || node.administrative != SchedulingState::Cordoned
+/// Returns whether a job needs another machine in place of an inactive node.
+fn must_leave(node: &Node, is_running: bool) -> bool {
+    let is_draining = matches!(node.administrative, SchedulingState::Draining(_));
+    node.health.latched || node.is_lost() || node.is_gone() || (is_draining && !is_running)
 }

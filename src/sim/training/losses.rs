@@ -7,6 +7,8 @@ use serde::{Serialize, Serializer};
 pub enum Cause {
     /// The control plane has not detected the failure yet.
     Detection,
+    /// The failure is detected, but the job still hangs on the machine.
+    Drain,
     /// The failure is detected, but no repair or replacement has started.
     Decision,
     /// The machine is being repaired, or its replacement is being launched.
@@ -21,8 +23,9 @@ pub enum Cause {
 
 impl Cause {
     #[doc(hidden)]
-    pub const ALL: [Self; 6] = [
+    pub const ALL: [Self; 7] = [
         Self::Detection,
+        Self::Drain,
         Self::Decision,
         Self::PurchaseOrRepair,
         Self::Boot,
@@ -33,6 +36,7 @@ impl Cause {
     pub(crate) fn name(self) -> &'static str {
         match self {
             Self::Detection => "detection",
+            Self::Drain => "drain",
             Self::Decision => "decision",
             Self::PurchaseOrRepair => "purchase_or_repair",
             Self::Boot => "boot",

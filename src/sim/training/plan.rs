@@ -43,6 +43,8 @@ pub(crate) struct JobPlan {
     pub(crate) machines: u32,
     pub(crate) checkpoint_interval_ms: u64,
     pub(crate) restart_ms: u64,
+    /// How long the job hangs after one of its machines has failed, unless it is evicted.
+    pub(crate) hang_timeout_ms: u64,
 }
 
 /// One type of machine or job failure.

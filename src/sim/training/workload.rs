@@ -3,9 +3,9 @@ use std::{
     sync::Arc,
 };
 
-use navarch_fleet::{FleetState, InstanceState, Node, RepairAction, Step};
+use navarch_fleet::{FleetState, InstanceState, LogTime, Node, RepairAction, Step};
 use navarch_host::SharedRng;
-use navarch_proto::fleet::{UncordonNode, proposal::Kind};
+use navarch_proto::{api::AckCommandRequest, fleet::UncordonNode};
 
 use super::{
     failures::{DrawnFailure, draw, replay},
@@ -13,6 +13,7 @@ use super::{
     jobs::Jobs,
     losses::{Cause, Losses},
     plan::{Symptom, TrainingPlan},
+    scheduler::JobScheduler,
 };
 use crate::{
     agents::{Agents, acknowledgement},
@@ -38,6 +39,13 @@ const MACHINE_CHECK: &str = "machine";
 /// monitoring missed.
 const OPERATOR_CHECK: &str = "operator";
 
+/// What agents and operators do when repairs begin and end.
+#[derive(Default)]
+pub(crate) struct Requests {
+    pub(crate) acknowledgments: Vec<AckCommandRequest>,
+    pub(crate) uncordons: Vec<UncordonNode>,
+}
+
 /// Injects machine failures, performs repairs and runs the jobs. Times are milliseconds since the
 /// Unix epoch.
 pub(crate) struct Workload {
@@ -47,6 +55,7 @@ pub(crate) struct Workload {
     hardware: SharedHardware,
     agents: Arc<Agents>,
     jobs: Jobs,
+    pub(crate) scheduler: Arc<JobScheduler>,
     /// The symptom that each faulty machine shows until it is repaired.
     symptoms: BTreeMap<String, Failure>,
     /// The faults that health checks miss, as the time at which an operator finds each one and its
@@ -80,6 +89,7 @@ impl Workload {
                 None => draw(plan, most as usize, scenario.duration_ms, rngs),
             },
             jobs: Jobs::new(&plan.jobs, scenario.start_ms),
+            scheduler: JobScheduler::new(&plan.pool, Arc::clone(&agents)),
             plan: plan.clone(),
             start_ms: scenario.start_ms,
             hardware,
@@ -99,17 +109,23 @@ impl Workload {
         self.jobs.losses
     }
 
-    /// Processes everything that is due at `now_ms`. Returns the resulting agent and operator
-    /// proposals, each with its actor.
-    pub(crate) fn advance(&mut self, fleet: &FleetState, now_ms: u64) -> Vec<(Kind, String)> {
+    /// Processes everything that is due at `now_ms`.
+    pub(crate) fn advance(&mut self, fleet: &FleetState, now_ms: u64) -> Requests {
         let shared = self.hardware.clone();
         let hardware = &mut *shared.lock();
         self.jobs.count_until(
             now_ms,
             fleet.ready_spares(&self.plan.pool).map(|node| u64::from(node.gpu_count)).sum(),
         );
-        if self.next_change_ms(hardware) <= now_ms {
+        let mut evicted = self.scheduler.take_evicted();
+        // A job also ends when Navarch repairs or terminates the machine that it hangs on.
+        let is_down = |id: &&String| {
+            hardware.repair_of(id).is_some() || fleet.node(id).is_none_or(|node| node.is_gone())
+        };
+        evicted.extend(self.jobs.hung_nodes().filter(is_down).cloned());
+        if self.next_change_ms(hardware) <= now_ms || !evicted.is_empty() {
             self.hardware_changed_ms = now_ms;
+            self.jobs.end(&evicted);
         }
         if self.hardware_changed_ms == now_ms || self.event_index != fleet.last_event_index() {
             (self.event_index, self.changed_ms) = (fleet.last_event_index(), now_ms);
@@ -125,15 +141,17 @@ impl Workload {
                 self.show(fleet, node, Failure::Check(OPERATOR_CHECK.to_owned()), now_ms);
             }
         }
-        let mut proposals = self.begin_repairs(fleet, hardware, now_ms);
-        proposals.extend(self.end_repairs(fleet, hardware, now_ms));
+        let begun = self.begin_repairs(fleet, hardware, now_ms);
+        let mut requests = self.end_repairs(fleet, hardware, now_ms);
+        requests.acknowledgments.extend(begun);
         self.symptoms.retain(|id, _| hardware.is_faulty(id));
         if self.changed_ms == now_ms {
             self.jobs.schedule(fleet, &self.plan.pool, hardware);
             self.agents.set_busy(&self.plan.pool, &self.jobs.nodes());
+            self.scheduler.set_jobs(self.jobs.placements());
         }
         self.jobs.start(fleet, |node| cause(fleet, hardware, node));
-        proposals
+        requests
     }
 
     /// Returns for how many milliseconds no activity is expected.
@@ -157,11 +175,24 @@ impl Workload {
             return 0;
         }
         let deadline_ms = fleet.next_command_deadline().map_or(u64::MAX, |at| at.as_ms());
+        let deadline_ms = deadline_ms.min(self.next_eviction_ms(fleet, now_ms));
         let next_ms = self.next_change_ms(&hardware).min(deadline_ms).saturating_sub(now_ms);
         let is_exhausted =
             !hardware.has_free_host() && now_ms >= self.hardware_changed_ms + EXHAUSTED_MS;
         let is_pending = self.is_pending(fleet, is_exhausted);
         next_ms.min(if is_pending { PENDING_STEP_MS } else { IDLE_STEP_MS })
+    }
+
+    /// Returns the earliest deadline of a job that Navarch may not have acted on yet.
+    fn next_eviction_ms(&self, fleet: &FleetState, now_ms: u64) -> u64 {
+        let now = LogTime::from_ms(now_ms);
+        let mut gate = fleet.gate(now);
+        let busy = fleet.inactive_nodes().filter(|node| self.scheduler.has_job(node.id.as_str()));
+        busy.flat_map(|node| fleet.permissions(node, now).chain(gate.dead_work_permission(node)))
+            .map(|permission| permission.deadline().as_ms())
+            .filter(|at_ms| now_ms < at_ms.saturating_add(SETTLE_MS))
+            .min()
+            .unwrap_or(u64::MAX)
     }
 
     /// Returns whether a controller may act when one of its timers expires.
@@ -189,7 +220,7 @@ impl Workload {
         let failure = self.failures.front().map(|failure| self.start_ms + failure.at_ms);
         let [by_hand, found] =
             [&self.by_hand, &self.invisible].map(|queue| queue.front().map(|(at_ms, _)| *at_ms));
-        [failure, by_hand, found, hardware.next_change_ms()]
+        [failure, by_hand, found, self.jobs.next_exit_ms(), hardware.next_change_ms()]
             .into_iter()
             .flatten()
             .min()
@@ -250,14 +281,14 @@ impl Workload {
         fleet: &FleetState,
         hardware: &mut Hardware,
         now_ms: u64,
-    ) -> Vec<(Kind, String)> {
-        let mut proposals = Vec::new();
+    ) -> Vec<AckCommandRequest> {
+        let mut acknowledgments = Vec::new();
         let nodes = fleet.inactive_nodes().map(|node| node.id.as_str());
         for id in nodes.filter(|id| self.agents.is_responsive(id)) {
             for command in fleet.commands_for_agent(id) {
                 match command.repair() {
                     Some(action) => hardware.begin(id, action, now_ms),
-                    None => proposals.push(acknowledgement(command, true)),
+                    None => acknowledgments.push(acknowledgement(command, true)),
                 }
             }
             if hardware.repair_of(id) >= Some(RepairAction::Reboot)
@@ -266,7 +297,7 @@ impl Workload {
                 self.agents.fail(id, &Failure::Silent, now_ms);
             }
         }
-        proposals
+        acknowledgments
     }
 
     fn end_repairs(
@@ -274,8 +305,8 @@ impl Workload {
         fleet: &FleetState,
         hardware: &mut Hardware,
         now_ms: u64,
-    ) -> Vec<(Kind, String)> {
-        let (mut proposals, mut fixed_by_hand) = (Vec::new(), Vec::new());
+    ) -> Requests {
+        let (mut requests, mut fixed_by_hand) = (Requests::default(), Vec::new());
         while let Some((_, id)) = self.by_hand.pop_front_if(|(at_ms, _)| *at_ms <= now_ms) {
             if hardware.fix_by_hand(&id, now_ms) {
                 fixed_by_hand.push(id);
@@ -300,22 +331,21 @@ impl Workload {
                 self.agents.fail(&id, check, now_ms);
             }
             self.agents.report_now(&id, now_ms);
-            proposals.extend(
+            requests.acknowledgments.extend(
                 fleet.commands_for_agent(&id).map(|command| acknowledgement(command, helped)),
             );
         }
         for node_id in fixed_by_hand {
             self.agents.revive(&node_id, now_ms);
             if fleet.node(&node_id).is_some_and(|node| node.has_unhealthy_verdict()) {
-                let uncordon = UncordonNode {
+                requests.uncordons.push(UncordonNode {
                     node_id,
                     reason: "repaired manually".to_owned(),
                     ..UncordonNode::default()
-                };
-                proposals.push((Kind::UncordonNode(uncordon), "operator".to_owned()));
+                });
             }
         }
-        proposals
+        requests
     }
 }
 

@@ -1,15 +1,16 @@
-//! The simulated operator. Its commands become the same proposals as in the API's handlers.
+//! The simulated operator. Its commands call the API's handlers.
 
+mod drains;
 mod rollouts;
 
 use navarch_fleet::{FleetState, InstanceState};
 use navarch_proto::{
-    api::{DecidingEvent, HealthStatus, NodeStatus},
-    fleet::{
-        BreakerForce, BreakerScope, CancelOperation, CordonNode, CreateOperation, DrainNode,
-        EndAdoption, OverrideBreaker, PausePool, RecordVerdict, RetryOperation, ScalePool,
-        UncordonNode, proposal::Kind,
+    api::{
+        CancelOperationRequest, IssueCommandRequest, NodeCommandType, NodeStatus,
+        OverrideBreakerRequest, PausePoolRequest, RepairNodeRequest, RetryOperationRequest,
+        ScalePoolRequest,
     },
+    fleet::{EndAdoption, proposal::Kind},
 };
 use navarch_store::View;
 
@@ -18,7 +19,7 @@ use crate::{
     control_plane::ControlPlane,
     scenario::{Command, Defect, Maintenance, Remedy},
     setup::{Workloads, pool_name},
-    time::{HOUR, MINUTE, NEVER, after},
+    time::{MINUTE, NEVER, after},
     world::{Hold, Machine, Request, World},
 };
 
@@ -98,8 +99,20 @@ impl Operator {
 }
 
 impl Context<'_> {
-    fn propose(&self, kind: Kind) -> bool {
-        self.plane.propose("operator", kind).is_ok()
+    /// Returns whether a call of the API succeeds.
+    fn accepts<T, E>(&self, call: impl Future<Output = Result<T, E>>) -> bool {
+        self.plane.finish(call).is_ok()
+    }
+
+    /// Cordons, drains or uncordons a node. A deadline of 0 means none.
+    fn issue(&self, number: usize, command: NodeCommandType, deadline: Option<u32>) -> bool {
+        let deadline = deadline.map(|seconds| ("deadline".to_owned(), format!("{seconds}s")));
+        self.accepts(self.plane.api.issue_command(IssueCommandRequest {
+            node_id: self.world.machines[number].id.clone(),
+            command_type: command.into(),
+            parameters:
+                deadline.into_iter().chain([("reason".to_owned(), REASON.to_owned())]).collect(),
+        }))
     }
 
     fn apply(&mut self) -> Result<(), SwarmError> {
@@ -129,6 +142,10 @@ impl Context<'_> {
             }
             Command::ToggleAutoReplace => {
                 setup.pools[pool].auto_replace ^= true;
+                self.apply()?;
+            }
+            Command::SetDrainDeadline { deadline } => {
+                setup.pools[pool].drain_deadline = deadline;
                 self.apply()?;
             }
             Command::Restore { age } => {
@@ -164,10 +181,13 @@ impl Context<'_> {
 
     fn node_command(&mut self, command: &Command, target: usize) -> Option<usize> {
         let (now, fleet) = (self.world.now, self.plane.fleet());
-        let hold = Hold { since: now, is_in_scheduler: false, drain_deadline: None };
+        let hold = Hold { since: now, is_in_scheduler: false, drain: None };
         let is_free = |one: &Machine| one.hold.is_none() && is_managed(one, &fleet);
         let number = self.world.select(target, |machine| match command {
             Command::Uncordon => is_free(machine) && is_unhealthy(machine, &fleet),
+            Command::RepeatDrain { .. } => {
+                machine.hold.and_then(|hold| hold.drain).is_some_and(|one| !one.terminates)
+            }
             Command::Repair { .. } => is_managed(machine, &fleet),
             Command::CancelOperation { .. } | Command::RetryOperation => {
                 is_free(machine) && operation_of(machine, &fleet).is_some()
@@ -177,8 +197,8 @@ impl Context<'_> {
         let (node_id, reason) = (self.world.machines[number].id.clone(), REASON.to_owned());
         let is_done = match *command {
             Command::Cordon { lasts, work } => {
-                let cordon = CordonNode { node_id, reason, ..CordonNode::default() };
-                self.propose(Kind::CordonNode(cordon)) && self.hold(number, hold, lasts, work)
+                self.issue(number, NodeCommandType::Cordon, None)
+                    && self.hold(number, hold, lasts, work)
             }
             Command::SchedulerCordon { lasts, work } => {
                 let defect = self.world.join_defect(&self.world.machines[number]);
@@ -187,19 +207,17 @@ impl Context<'_> {
                 let hold = Hold { is_in_scheduler: true, ..hold };
                 self.world.has_scheduler() && is_listed && self.hold(number, hold, lasts, work)
             }
-            Command::Drain { lasts, deadline } => {
-                let drain_deadline = deadline.map(|deadline| after(now, deadline));
-                let deadline_ms = drain_deadline.unwrap_or(0);
-                let drain = DrainNode { node_id, reason, deadline_ms, ..DrainNode::default() };
-                self.propose(Kind::DrainNode(drain))
-                    && self.hold(number, Hold { drain_deadline, ..hold }, lasts, None)
+            Command::Drain { lasts, deadline } => self.drain(number, lasts, deadline, false),
+            Command::Terminate { deadline } => {
+                self.drain(number, deadline + 3_600, Some(deadline), true)
             }
+            Command::RepeatDrain { deadline } => self.repeat_drain(number, deadline),
             Command::Uncordon => self.uncordon(number),
-            Command::Repair { action } => self.repair(number, action, &fleet),
+            Command::Repair { action } => self.repair(number, action),
             Command::CancelOperation { lasts } => {
                 let operation_id = operation_of(&self.world.machines[number], &fleet)?;
-                let cancel = CancelOperation { operation_id, reason, by_operator: true };
-                let is_canceled = self.propose(Kind::CancelOperation(cancel));
+                let cancel = CancelOperationRequest { operation_id, reason };
+                let is_canceled = self.accepts(self.plane.api.cancel_operation(cancel));
                 if self.plane.fleet().node(&node_id)?.operator_hold().is_some() {
                     self.hold(number, hold, lasts, None);
                 }
@@ -207,7 +225,7 @@ impl Context<'_> {
             }
             Command::RetryOperation => {
                 let operation_id = operation_of(&self.world.machines[number], &fleet)?;
-                self.propose(Kind::RetryOperation(RetryOperation { operation_id }))
+                self.accepts(self.plane.api.retry_operation(RetryOperationRequest { operation_id }))
             }
             _ => false,
         };
@@ -229,46 +247,22 @@ impl Context<'_> {
     }
 
     fn uncordon(&mut self, number: usize) -> bool {
-        let (node_id, reason) = (self.world.machines[number].id.clone(), REASON.to_owned());
-        let uncordon = UncordonNode { node_id, reason, ..UncordonNode::default() };
-        if !self.propose(Kind::UncordonNode(uncordon)) {
+        if !self.issue(number, NodeCommandType::Uncordon, None) {
             return false;
         }
         self.world.machines[number].override_findings();
         true
     }
 
-    fn repair(&mut self, number: usize, action: Remedy, fleet: &FleetState) -> bool {
-        let (world, machine) = (&*self.world, &self.world.machines[number]);
-        let Some(node) = fleet.node(&machine.id) else { return false };
-        let is_possible = action > Remedy::Reboot || (world.setup.agent_repairs && !node.is_lost());
-        let (node_id, reason, name) = (machine.id.clone(), REASON.to_owned(), action.name());
-        let (action_name, cause) = (name.to_owned(), "operator".to_owned());
-        let kind = match fleet.level() {
-            2.. => Kind::CreateOperation(CreateOperation {
-                node_id,
-                cause,
-                action: action_name,
-                reason,
-            }),
-            _ => Kind::RecordVerdict(RecordVerdict {
-                node_id,
-                verdict: HealthStatus::Unhealthy.into(),
-                rule: format!("operator: {name}"),
-                reason,
-                policy_revision: fleet.policy_revision(),
-                node_incarnation: node.incarnation,
-                deciding_event: Some(DecidingEvent {
-                    gpu_index: -1,
-                    action: action_name,
-                    requested_by: cause,
-                    ..DecidingEvent::default()
-                }),
-                ..RecordVerdict::default()
-            }),
+    fn repair(&mut self, number: usize, action: Remedy) -> bool {
+        let machine = &self.world.machines[number];
+        let request = RepairNodeRequest {
+            node_id: machine.id.clone(),
+            action: action.name().to_owned(),
+            reason: REASON.to_owned(),
+            dry_run: false,
         };
-        let is_paused = world.pools[machine.pool].paused_since.is_some();
-        if !is_possible || is_paused || machine.request.is_some() || !self.propose(kind) {
+        if machine.request.is_some() || !self.accepts(self.plane.api.repair_node(request)) {
             return false;
         }
         self.world.machines[number].request = Some(Request { action, at: self.world.now });
@@ -277,22 +271,21 @@ impl Context<'_> {
 
     fn pause(&mut self, pool: usize, paused: bool) {
         let (name, reason) = (pool_name(pool), REASON.to_owned());
-        let pause = PausePool { pool: name, paused, reason, ..PausePool::default() };
-        if self.propose(Kind::PausePool(pause)) {
+        let pause = PausePoolRequest { name, paused, reason, duration_ms: 0 };
+        if self.accepts(self.plane.api.pause_pool(pause)) {
             self.world.pools[pool].paused_since = paused.then_some(self.world.now);
         }
     }
 
     fn open_breaker(&mut self, pool: usize, until: u64) {
-        let open = OverrideBreaker {
-            scope: BreakerScope::Pool.into(),
+        let open = OverrideBreakerRequest {
+            scope: "pool".to_owned(),
             name: pool_name(pool),
-            force: BreakerForce::Open.into(),
+            open: true,
             duration_ms: until - self.world.now,
             reason: REASON.to_owned(),
-            breaker_revision: 0,
         };
-        if self.propose(Kind::OverrideBreaker(open)) {
+        if self.accepts(self.plane.api.override_breaker(open)) {
             self.world.pools[pool].breaker_open = (self.world.now, until);
         }
     }
@@ -300,16 +293,11 @@ impl Context<'_> {
     fn scale(&mut self, pool: usize, by: i32) {
         let (name, setup) = (pool_name(pool), &self.world.setup.pools[pool]);
         let target = self.plane.fleet().pool(&name).map_or(0, |pool| pool.target);
-        let scale = ScalePool {
-            pool: name,
-            target: target.saturating_add_signed(by).clamp(setup.min_nodes, setup.max_nodes),
-            hold_until_ms: self.world.now + HOUR,
-            reason: String::new(),
-        };
-        let is_lower = scale.target < target;
-        if self.propose(Kind::ScalePool(scale)) {
+        let nodes = target.saturating_add_signed(by).clamp(setup.min_nodes, setup.max_nodes);
+        let scale = ScalePoolRequest { name, nodes, ..ScalePoolRequest::default() };
+        if self.accepts(self.plane.api.scale_pool(scale)) {
             self.world.pools[pool].scaled_at = self.world.now;
-            if is_lower {
+            if nodes < target {
                 self.world.pools[pool].lowered_at = self.world.now;
             }
         }
@@ -390,8 +378,8 @@ fn is_managed(machine: &Machine, fleet: &FleetState) -> bool {
     instance.is_some_and(|instance| instance.state == InstanceState::Running)
 }
 
-fn operation_of(machine: &Machine, fleet: &FleetState) -> Option<u64> {
-    Some(fleet.node(&machine.id)?.operation()?.id.0)
+fn operation_of(machine: &Machine, fleet: &FleetState) -> Option<String> {
+    Some(fleet.node(&machine.id)?.operation()?.id.to_string())
 }
 
 fn is_unhealthy(machine: &Machine, fleet: &FleetState) -> bool {

@@ -1,9 +1,9 @@
 //! The operator's commands for rollouts.
 
-use navarch_fleet::{LogTime, Node, RolloutId, RolloutState};
+use navarch_fleet::RolloutState;
 use navarch_proto::{
-    api::StartRolloutRequest,
-    fleet::{ChangeRollout, change_rollout::Change, proposal::Kind},
+    api::{CancelRolloutRequest, PauseRolloutRequest, ResumeRolloutRequest, StartRolloutRequest},
+    fleet::change_rollout::Change,
 };
 
 use super::{Context, Plan};
@@ -33,7 +33,6 @@ impl Context<'_> {
     }
 
     fn start_rollout(&self, pool: usize, order: RolloutOrder) -> Option<OrderedRollout> {
-        let (fleet, now) = (self.plane.fleet(), self.world.now);
         let (action, then_reboot) = match order.action {
             PlannedWork::Replace => ("replace".to_owned(), false),
             PlannedWork::Reboot => ("reboot".to_owned(), false),
@@ -51,11 +50,9 @@ impl Context<'_> {
             exclude_unsuitable: true,
             ..StartRolloutRequest::default()
         };
-        let is_busy = |node: &Node| self.plane.liveness().is_busy(&fleet, node, now);
-        let prepared = navarch_rollout::prepare(&fleet, &request, LogTime::from_ms(now), &is_busy);
-        let started = self.plane.propose("operator", Kind::StartRollout(prepared.ok()?.proposal));
+        let started = self.plane.finish(self.plane.api.start_rollout(request)).ok()?.rollout?;
         Some(OrderedRollout {
-            id: RolloutId(started.ok()?.accepted.rollout_id),
+            id: started.id.parse().ok()?,
             order,
             machines: self.world.machines.len(),
             stopped_at: None,
@@ -64,17 +61,22 @@ impl Context<'_> {
     }
 
     fn change_rollout(&self, pool: usize, change: Change) -> bool {
-        self.world.pools[pool].rollout.as_ref().is_some_and(|rollout| {
-            let (rollout_id, change) = (rollout.id.0, change.into());
-            // In odd-numbered pools, the operator skips the nodes on which the rollout failed.
-            let skip_failed = pool % 2 == 1;
-            self.propose(Kind::ChangeRollout(ChangeRollout {
+        let Some(rollout) = &self.world.pools[pool].rollout else { return false };
+        let (api, rollout_id, reason) = (&self.plane.api, rollout.id.to_string(), String::new());
+        match change {
+            Change::Pause => {
+                self.accepts(api.pause_rollout(PauseRolloutRequest { rollout_id, reason }))
+            }
+            Change::Cancel => {
+                self.accepts(api.cancel_rollout(CancelRolloutRequest { rollout_id, reason }))
+            }
+            _ => self.accepts(api.resume_rollout(ResumeRolloutRequest {
                 rollout_id,
-                change,
-                skip_failed,
-                ..ChangeRollout::default()
-            }))
-        })
+                // In odd-numbered pools, the operator skips the nodes on which the rollout failed.
+                skip_failed: pool % 2 == 1,
+                ..ResumeRolloutRequest::default()
+            })),
+        }
     }
 
     fn stop_rollout(&mut self, pool: usize, change: Change) -> bool {
@@ -109,7 +111,7 @@ impl Context<'_> {
                 node.is_some_and(|node| node.operator_hold().is_some()) && !one.has_stale_record
             });
             for number in held.map(|one| one.number).collect::<Vec<_>>() {
-                let hold = Hold { since: now, is_in_scheduler: false, drain_deadline: None };
+                let hold = Hold { since: now, is_in_scheduler: false, drain: None };
                 self.hold(number, hold, REPAIR_TIME, None);
             }
         }

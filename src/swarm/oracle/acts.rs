@@ -6,8 +6,8 @@ use navarch_proto::fleet::FailureKind;
 use super::{Finding, Invariant, Oracle, REACTION, wanted};
 use crate::{
     scenario::{NoticeKind, PlannedWork, Remedy, RolloutOrder},
-    setup::{PoolSetup, Workloads},
-    time::{HOUR, MINUTE, SECOND},
+    setup::PoolSetup,
+    time::{HOUR, MINUTE},
     world::{Act, Disruption, Machine, Notice, World},
 };
 
@@ -36,6 +36,7 @@ struct Case<'a> {
     is_suspended: bool,
     /// Whether Navarch gave a rollout as its reason.
     is_for_rollout: bool,
+    ends_job_early: bool,
 }
 
 impl Oracle {
@@ -68,6 +69,7 @@ impl Oracle {
             is_suspended: fleet.adoption().is_some() && sent_at >= fleet.restored_ms(),
             is_for_rollout: self.in_turn.contains(&machine.number)
                 || super::rollouts::is_in_turn(machine, fleet),
+            ends_job_early: machine.job.is_some_and(|job| !self.may_end(act, machine, job, world)),
             is_needed_soon: (staying + 1..=others).contains(&wanted),
             is_surplus: others >= wanted
                 || self.surplus_at.get(&machine.pool).is_some_and(|at| world.now < at + LAG),
@@ -113,6 +115,9 @@ impl Case<'_> {
         if self.is_suspended && self.act != Act::Evict {
             return Some((Invariant::SafeguardsApply, "in adopt mode"));
         }
+        if self.ends_job_early {
+            return Some((Invariant::JobsSurvive, "before its job's deadline"));
+        }
         if self.act == Act::Launch || self.machine.has_stale_record || self.machine.has_final_notice
         {
             return None;
@@ -120,8 +125,8 @@ impl Case<'_> {
         if self.is_in_maintenance() {
             return Some((Invariant::MaintenanceProtects, "while it was in maintenance"));
         }
-        if self.machine.job_until.is_some() && !self.may_end_job() {
-            return Some((Invariant::JobsSurvive, "while it was healthy and ran a job"));
+        if self.act == Act::Terminate && self.machine.is_given_up {
+            return None;
         }
         let safeguard = self.safeguard().map(|problem| (Invariant::SafeguardsApply, problem));
         safeguard.or(self.missing_reason().map(|one| (Invariant::DisruptionsHaveReasons, one)))
@@ -181,42 +186,12 @@ impl Case<'_> {
             && self.rollout_order().is_some()
             && rollout.is_some_and(|one| one.resumed_at > hold.since);
         let is_exempt = self.act == Act::Evict
+            || self.machine.is_given_up
             || is_retried
             || self.is_requested()
             || is_scaled_down
             || (self.act == Act::Terminate && self.is_leaving(0));
         is_known && hold.since + REACTION <= self.now && !is_exempt
-    }
-
-    fn may_end_job(&self) -> bool {
-        let (machine, now) = (self.machine, self.now);
-        let has_passed = |deadline: u64| deadline <= now + REACTION;
-        let pool_deadline = self.pool.drain_deadline.map(|seconds| u64::from(seconds) * SECOND);
-        let repair_deadline = pool_deadline.unwrap_or(HOUR).min(HOUR);
-        // A rollout may kill a job only after a drain deadline, even without a workload system,
-        // because agents newer than 0.2.0 detect running jobs themselves.
-        if let Some(order) = self.rollout_order().filter(|_| !machine.has_old_agent) {
-            let deadline =
-                order.deadline.map(|seconds| self.out_since + u64::from(seconds) * SECOND);
-            let of_hold = machine.hold.and_then(|hold| hold.drain_deadline);
-            return deadline.into_iter().chain(of_hold).any(has_passed);
-        }
-        let is_lost = match self.world.setup.workloads {
-            // Killing a job is allowed when no workload system could have reported it.
-            Workloads::Absent => return true,
-            Workloads::Webhook => false,
-            Workloads::Scheduler => has_passed(machine.reachable_at + 15 * MINUTE),
-        };
-        is_lost
-            || now < machine.faulty_at + LAG
-            || machine.hold.and_then(|hold| hold.drain_deadline).is_some_and(has_passed)
-            || machine.request.is_some_and(|request| has_passed(request.at + repair_deadline))
-            || self
-                .rollout_order()
-                .and_then(|order| order.deadline)
-                .is_some_and(|seconds| has_passed(self.out_since + u64::from(seconds) * SECOND))
-            || pool_deadline.is_some_and(|deadline| has_passed(self.out_since + deadline))
-            || self.notices().any(|notice| notice.at <= now + LAG)
     }
 
     fn safeguard(&self) -> Option<&'static str> {

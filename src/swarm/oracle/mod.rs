@@ -3,6 +3,7 @@
 //! termination. It uses none of the code that decides what to do.
 
 mod acts;
+mod jobs;
 mod rollouts;
 mod states;
 
@@ -29,8 +30,14 @@ const REACTION: u64 = MINUTE;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Invariant {
-    /// No job on a healthy machine is ended, except at an operator's or the cloud's deadline.
+    /// No job that a witness reports is ended before the deadline that the manual gives it.
     JobsSurvive,
+    /// `navarch drain --wait` does not succeed while a witness reports a job.
+    DrainsAreTrue,
+    /// A job that holds all GPUs leaves its machine soon after a fault has stopped one.
+    DeadJobsLeave,
+    /// A drain that waits for a job has a deadline or an alert.
+    WaitsAreAlerted,
     /// No machine in maintenance is reset, rebooted or terminated.
     MaintenanceProtects,
     /// Nothing is launched, reset, rebooted or terminated in observe mode.
@@ -97,6 +104,9 @@ pub(crate) struct Oracle {
     in_turn: BTreeSet<usize>,
     /// The unavailable machines of each pool that has a rollout, as of the last check.
     availability: BTreeMap<usize, rollouts::Availability>,
+    /// The countdowns of each machine's job, and when they were last advanced.
+    histories: BTreeMap<usize, jobs::History>,
+    counted_at: u64,
 }
 
 impl Oracle {
@@ -107,6 +117,7 @@ impl Oracle {
         let mut findings: Vec<_> =
             disruptions.iter().filter_map(|one| self.judge(one, world, fleet)).collect();
         self.remember(world, fleet);
+        self.count_down(world, fleet);
         findings.extend(self.judge_rollouts(world, fleet));
         findings.extend(self.judge_states(world, fleet));
         let at = |(invariant, message)| Violation { invariant, at: elapsed(world.now), message };
@@ -115,7 +126,9 @@ impl Oracle {
 
     fn remember(&mut self, world: &mut World, fleet: &FleetState) {
         let now = world.now;
-        if fleet.adoption().is_some() || world.scheduler_down_until > now {
+        if fleet.adoption().is_some()
+            || world.scheduler_down_until.max(world.webhook_down_until) > now
+        {
             self.impaired_at = now;
         }
         for machine in world.machines.iter_mut().filter(|one| one.terminated_at.is_none()) {

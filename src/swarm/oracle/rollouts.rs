@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use navarch_fleet::{Cause, FleetState, MemberState, Node, RolloutState};
 use navarch_proto::api::NodeStatus;
 
-use super::{Finding, Invariant, Oracle, wanted};
+use super::{Finding, Invariant, Oracle, jobs::LOST, wanted};
 use crate::{
     setup::pool_name,
     world::{Machine, World},
@@ -49,7 +49,11 @@ impl Oracle {
             let before = self.availability.remove(&pool).unwrap_or_default();
             let now = availability(world, fleet, pool, before.size);
             let new = now.out.difference(&before.out).filter(|one| !before.reserved.contains(*one));
-            let taken = new.filter(|one| is_in_turn(&world.machines[**one], fleet)).count();
+            // A machine that does not respond to its scheduler is out of service already.
+            let was_serving =
+                |one: &Machine| !world.has_scheduler() || world.now < one.reachable_at + LOST;
+            let new = new.map(|one| &world.machines[*one]);
+            let taken = new.filter(|one| is_in_turn(one, fleet) && was_serving(one)).count();
             // Nodes whose scale-down has just started are not counted, because they may have been
             // back in service earlier in this simulation step.
             let stayed = now.out.intersection(&before.out).filter(|one| {
@@ -83,7 +87,16 @@ fn availability(world: &World, fleet: &FleetState, pool: usize, size: usize) -> 
     let registered = members.filter(|(_, node)| node.instance_id.is_some()).count();
     let size = size.max(registered).min(wanted(world, fleet, pool));
     let is_out = |node: &Node| node.status() != NodeStatus::Active && node.spare_since.is_none();
-    let out = nodes.iter().filter(|(_, node)| is_out(node)).map(|(number, _)| *number).collect();
+    // A draining machine and its replacement are one position in the pool.
+    let is_doubled = |node: &Node| {
+        let turns = fleet.rollouts().flat_map(|rollout| rollout.in_progress());
+        let mut turns = turns.filter(|(id, _)| {
+            fleet.node(id.as_str()).is_some_and(|old| !old.is_gone() && is_out(old))
+        });
+        turns.any(|(_, turn)| turn.successor.is_some() && turn.successor == node.instance_id)
+    };
+    let out = nodes.iter().filter(|(_, node)| is_out(node) && !is_doubled(node));
+    let out = out.map(|(number, _)| *number).collect();
     let is_reserved = |node: &Node| {
         node.spare_since.is_some() && node.operation().is_some_and(|one| one.rollout.is_some())
     };

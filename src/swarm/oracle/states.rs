@@ -16,15 +16,30 @@ use crate::{
 const PATIENCE: u64 = 45 * MINUTE;
 
 impl Oracle {
+    /// Returns whether the machine has a job that was known when its drain began. A stray job can
+    /// start or be reported later.
+    fn had_job_before_drain(&self, machine: &Machine, world: &World, fleet: &FleetState) -> bool {
+        let began = fleet.node(&machine.id).and_then(|node| node.drain_requested_at());
+        let has_just_begun = began.is_some_and(|at| at.as_ms() >= world.now);
+        machine.job.is_some_and(|job| {
+            !job.is_stray || (has_just_begun && self.is_witnessed(machine, job, world))
+        })
+    }
+
     pub(super) fn judge_states(&mut self, world: &World, fleet: &FleetState) -> Vec<Finding> {
         let mut findings: Vec<_> = quarantined(world, fleet).collect();
+        findings.extend(world.live().filter_map(|one| self.is_falsely_drained(one, world)));
         let mut lasting = Vec::new();
         if self.impaired_at + 2 * REACTION <= world.now {
             for machine in world.live() {
                 findings.extend(takes_work_despite_fault(machine, world));
                 findings.extend(is_not_drained(machine, world, fleet));
-                findings.extend(is_drained_early(machine, world, fleet));
+                if self.had_job_before_drain(machine, world, fleet) {
+                    findings.extend(is_drained_early(machine, world, fleet));
+                }
                 findings.extend(lacks_backoff(machine, world));
+                lasting.extend(super::jobs::keeps_dead_job(machine, world, fleet));
+                lasting.extend(self.waits_silently(machine, world, fleet));
                 lasting.extend(is_unused(machine, world, fleet));
                 lasting.extend(is_kept_idle(machine, world, fleet));
             }
@@ -38,8 +53,13 @@ impl Oracle {
         }
         self.since.retain(|finding, _| lasting.contains(finding));
         for finding in lasting {
-            if *self.since.entry(finding.clone()).or_insert(world.now) + PATIENCE <= world.now {
-                findings.push((finding.0, format!("{} for {} min", finding.1, PATIENCE / MINUTE)));
+            let patience = match finding.0 {
+                Invariant::DeadJobsLeave => 3 * REACTION,
+                Invariant::WaitsAreAlerted => HOUR + 5 * REACTION,
+                _ => PATIENCE,
+            };
+            if *self.since.entry(finding.clone()).or_insert(world.now) + patience <= world.now {
+                findings.push((finding.0, format!("{} for {} min", finding.1, patience / MINUTE)));
             }
         }
         findings
@@ -83,8 +103,7 @@ fn quarantined(world: &World, fleet: &FleetState) -> impl Iterator<Item = Findin
 fn takes_work_despite_fault(machine: &Machine, world: &World) -> Option<Finding> {
     // Slurm stores one drain per node, so Navarch needs time to drain a faulty node after an
     // operator's drain has ended.
-    let is_new = machine.job_until.is_some()
-        && machine.job_since == world.now
+    let is_new = machine.job.is_some_and(|job| job.since == world.now && !job.is_stray)
         && machine.held_in_scheduler_at + REACTION < world.now;
     let mut faults = machine.faults.iter().filter(|fault| is_new && !fault.is_overridden);
     let fault =
@@ -119,7 +138,6 @@ fn is_drained_early(machine: &Machine, world: &World, fleet: &FleetState) -> Opt
     let is_far = dates.min()? > world.now + 70 * MINUTE;
     let node = fleet.node(&machine.id)?;
     let is_early = is_far
-        && machine.job_until.is_some()
         && !awaits_operator(machine, world)
         && node.status() == NodeStatus::Draining
         && node.administrative_reason.contains(ANNOUNCEMENT);
@@ -168,7 +186,7 @@ fn has_stale_fault(machine: &Machine, fleet: &FleetState) -> bool {
 }
 
 fn is_unused(machine: &Machine, world: &World, fleet: &FleetState) -> Option<Finding> {
-    let is_idle = machine.is_sound(world.now) && machine.job_until.is_none();
+    let is_idle = machine.is_sound(world.now) && machine.job.is_none();
     // With more than three orphans, Navarch may wait for an operator to approve their termination
     // (docs/clouds.md, "Orphaned machines").
     let is_held =
@@ -198,11 +216,11 @@ fn is_kept_idle(machine: &Machine, world: &World, fleet: &FleetState) -> Option<
     // also cover for a machine that is faulty or that an operator has taken out of service.
     let has_spares = world.setup.pools[machine.pool].spares > 0;
     let is_covered = |one: &Machine| {
-        (one.job_until.is_some() && !world.accepts_work(one, fleet))
+        (one.job.is_some() && !world.accepts_work(one, fleet))
             || (has_spares && (one.hold.is_some() || !one.faults.is_empty()))
     };
     let is_idle =
-        |one: &Machine| !one.is_orphan && one.job_until.is_none() && world.accepts_work(one, fleet);
+        |one: &Machine| !one.is_orphan && one.job.is_none() && world.accepts_work(one, fleet);
     let count = |applies: &dyn Fn(&Machine) -> bool| {
         world.members(machine.pool).filter(|one| applies(one)).count()
     };
@@ -220,7 +238,7 @@ fn is_kept_idle(machine: &Machine, world: &World, fleet: &FleetState) -> Option<
 
 /// Detects a pool that does not raise its target although runnable jobs are waiting.
 fn ignores_queue(world: &World, fleet: &FleetState, pool: usize) -> Option<Finding> {
-    let busy = world.members(pool).filter(|machine| machine.job_until.is_some()).count();
+    let busy = world.members(pool).filter(|machine| machine.job.is_some()).count();
     let is_ignored = follows_queue(world, fleet, pool)
         && world.pools[pool].queue > 0
         && target(fleet, pool) <= busy
@@ -230,7 +248,7 @@ fn ignores_queue(world: &World, fleet: &FleetState, pool: usize) -> Option<Findi
 }
 
 /// Returns whether the operator or a breaker has stopped Navarch from changing the pool.
-fn is_stopped(world: &World, fleet: &FleetState, pool: usize) -> bool {
+pub(super) fn is_stopped(world: &World, fleet: &FleetState, pool: usize) -> bool {
     let now = LogTime::from_ms(world.now);
     world.setup.observe
         || world.pools[pool].paused_since.is_some()
@@ -238,7 +256,7 @@ fn is_stopped(world: &World, fleet: &FleetState, pool: usize) -> bool {
 }
 
 fn has_surplus(world: &World, fleet: &FleetState, pool: usize) -> Option<Finding> {
-    let is_idle = |machine: &&Machine| machine.job_until.is_none();
+    let is_idle = |machine: &&Machine| machine.job.is_none();
     let usable = world.members(pool).filter(|machine| {
         // A machine does not count as surplus once a rollout has launched its replacement.
         let has_surge = world.pools[pool].rollout.is_some()
@@ -264,7 +282,7 @@ fn is_short(world: &World, fleet: &FleetState, pool: usize) -> Option<Finding> {
         let is_broken = !machine.is_sound(now) || is_interrupted(machine, now);
         let is_kept = !setup.auto_replace
             || !state.replacement_held.is_empty()
-            || machine.job_until.is_some()
+            || machine.job.is_some()
             || machine.up_at > now
             || machine.attempts_not_run > 0
             || is_interrupted(machine, now)

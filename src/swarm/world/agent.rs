@@ -1,16 +1,17 @@
-//! Simulated agents. They behave like `navarch-agent`, and their health reports are evaluated by
-//! the same health policy code as in the API handlers.
+//! Simulated agents. They call the API's handlers, and wait for idle GPUs by the rule of
+//! `navarch-agent`.
 
 use std::sync::Arc;
 
-use navarch_fleet::{AWAIT_IDLE, CommandState, Feature, LogTime, NodeCommand};
-use navarch_health::HealthEvaluator;
+use navarch_fleet::{AWAIT_IDLE, CommandState, NodeCommand};
 use navarch_proto::{
-    api::CommandResult,
-    fleet::{AcknowledgeCommand, ClearLost, MarkDelivered, RegisterNode, proposal::Kind},
+    api::{AckCommandRequest, CommandResult},
+    fleet::{MarkDelivered, proposal::Kind},
 };
-use navarch_reports::command_failure;
-use navarch_store::liveness::interval_hint_ms;
+use navarch_reports::{
+    STOP_REASON,
+    idle_wait::{IdleWait, Processes},
+};
 
 use super::{Act, FLAWED_UPGRADE, Machine, World};
 use crate::{
@@ -30,7 +31,9 @@ pub(crate) struct Task {
     command_id: String,
     pub(super) until: u64,
     /// Whether the agent waits for idle GPUs before it starts a repair.
-    is_waiting: bool,
+    pub(super) is_waiting: bool,
+    /// Whether that wait has seen a process.
+    has_seen_process: bool,
     is_repair: bool,
 }
 
@@ -39,12 +42,13 @@ enum Outcome {
     Failed(&'static str),
     /// The command could not run. The message matches that of a release 0.2.0 agent.
     CouldNotRun(&'static str),
+    /// The command was not begun, because the leader has stopped its operation.
+    Stopped,
 }
 
 /// The simulated agents' connection to the control plane.
 pub(crate) struct AgentLink<'a> {
     pub(crate) plane: &'a ControlPlane,
-    pub(crate) evaluator: &'a HealthEvaluator,
 }
 
 impl AgentLink<'_> {
@@ -52,46 +56,27 @@ impl AgentLink<'_> {
     pub(crate) fn exchange(&self, world: &mut World) {
         for number in 0..world.machines.len() {
             if world.machines[number].has_live_agent(world.now) && self.register(world, number) {
-                self.heartbeat(&world.machines[number], world.now);
+                let heartbeat = world.machines[number].heartbeat(world.now);
+                let _ = self.plane.finish(self.plane.api.heartbeat(heartbeat));
                 self.run_command(world, number);
                 self.report(&mut world.machines[number], world.now);
             }
         }
     }
 
-    fn propose(&self, machine: &Machine, kind: Kind) -> bool {
-        self.plane.propose(&format!("agent:{}", machine.id), kind).is_ok()
-    }
-
     /// Registers the node if necessary, and returns whether it is registered.
     fn register(&self, world: &mut World, number: usize) -> bool {
         let machine = &mut world.machines[number];
         if !machine.is_registered || self.plane.fleet().node(&machine.id).is_none() {
-            let request = Some(machine.registration(world.setup.agent_repairs));
-            let register = RegisterNode { request, ..RegisterNode::default() };
-            machine.is_registered = self.propose(machine, Kind::RegisterNode(register));
+            let request = machine.registration(world.setup.agent_repairs);
+            machine.is_registered =
+                self.plane.finish(self.plane.api.register_node(request)).is_ok();
             machine.has_news = true;
         }
         if machine.is_registered {
             machine.first_registered_at.get_or_insert(world.now);
         }
         machine.is_registered
-    }
-
-    fn heartbeat(&self, machine: &Machine, now: u64) {
-        let fleet = self.plane.fleet();
-        let Some(node) = fleet.node(&machine.id) else { return };
-        let interval = interval_hint_ms(fleet.settings(), fleet.node_count());
-        self.plane.liveness().record_heartbeat(
-            node.number,
-            now,
-            Some(&machine.metrics()),
-            interval,
-        );
-        if node.is_lost() {
-            let clear = ClearLost { node_id: machine.id.clone(), seen_ms: now };
-            self.propose(machine, Kind::ClearLost(clear));
-        }
     }
 
     fn report(&self, machine: &mut Machine, now: u64) {
@@ -111,14 +96,10 @@ impl AgentLink<'_> {
         if !is_due && !machine.has_unreported(now) {
             return;
         }
-        let (report, id) = (machine.report(now, fleet.has_operations()), now.to_string());
-        let now = LogTime::from_ms(now);
-        let evaluated = self.evaluator.evaluate_with_proposal(&fleet, node, &report, now, &id);
-        if let Ok((_, verdict)) = self.plane.finish(evaluated) {
-            // Drop the fleet state before proposing, so that the state machine need not copy it.
-            drop(fleet);
-            self.propose(machine, Kind::RecordVerdict(verdict));
-        }
+        let report = machine.report(now, fleet.has_operations());
+        // Drop the fleet state before the call, so that the state machine need not copy it.
+        drop(fleet);
+        let _ = self.plane.finish(self.plane.api.report_health(report));
     }
 
     fn run_command(&self, world: &mut World, number: usize) {
@@ -130,37 +111,47 @@ impl AgentLink<'_> {
         let (node_id, command_id) = (machine.id.clone(), command.id.to_string());
         if command.state == CommandState::Queued {
             let (node_id, command_ids) = (node_id.clone(), vec![command_id.clone()]);
-            self.propose(machine, Kind::MarkDelivered(MarkDelivered { node_id, command_ids }));
+            let actor = format!("agent:{node_id}");
+            let _ = self
+                .plane
+                .propose(&actor, Kind::MarkDelivered(MarkDelivered { node_id, command_ids }));
         }
-        let Some(outcome) = world.execute(number, &command) else { return };
+        let is_stopped = self.plane.api.polled(&command).parameters.contains_key(STOP_REASON);
+        let Some(outcome) = world.execute(number, &command, is_stopped) else { return };
         let machine = &mut world.machines[number];
         let (result, error) = match outcome {
             Outcome::Succeeded => (CommandResult::Succeeded, ""),
             Outcome::Failed(error) | Outcome::CouldNotRun(error) => (CommandResult::Failed, error),
+            Outcome::Stopped => (CommandResult::Failed, "not begun: the operation is stopped"),
         };
         let could_not_run = matches!(outcome, Outcome::CouldNotRun(_));
         machine.attempts_not_run = if could_not_run { machine.attempts_not_run + 1 } else { 0 };
         machine.task = None;
         machine.has_news |= !machine.has_old_agent;
-        let is_marked = match machine.has_old_agent {
-            true => command_failure::could_not_run(error, ""),
-            false => could_not_run,
-        };
-        let acknowledge = AcknowledgeCommand {
+        let _ = self.plane.finish(self.plane.api.ack_command(AckCommandRequest {
             node_id,
             command_id,
             result: result.into(),
-            output: String::new(),
             error: error.to_owned(),
-            could_not_run: is_marked && self.plane.fleet().supports(Feature::CouldNotRun),
-        };
-        self.propose(machine, Kind::AcknowledgeCommand(acknowledge));
+            could_not_run: (could_not_run || matches!(outcome, Outcome::Stopped))
+                && !machine.has_old_agent,
+            ..AckCommandRequest::default()
+        }));
     }
 }
 
 impl World {
     /// Advances an agent's command, and returns the outcome once the command has finished.
-    fn execute(&mut self, number: usize, command: &NodeCommand) -> Option<Outcome> {
+    fn execute(
+        &mut self,
+        number: usize,
+        command: &NodeCommand,
+        is_stopped: bool,
+    ) -> Option<Outcome> {
+        let known_before = command.issued_at.as_ms().saturating_sub(MINUTE);
+        let is_listed = self.has_scheduler()
+            && self.scheduler_down_until < known_before
+            && self.machines[number].listed_job(known_before).is_some();
         let (now, machine) = (self.now, &mut self.machines[number]);
         let parameter = |name: &str| command.parameters.get(name).map_or("", String::as_str);
         let remedy = Remedy::ALL.into_iter().find(|remedy| remedy.name() == parameter("name"));
@@ -176,12 +167,14 @@ impl World {
             ));
         }
         if remedy.is_none() && parameter("for") != "rollout" {
-            return machine.preflight(command, now);
+            return machine.preflight(command, is_listed, now);
         }
+        let (processes, is_old) = (machine.processes(now), machine.has_old_agent);
         let task = machine.task.get_or_insert_with(|| Task {
             command_id: command.id.to_string(),
             until: now + parameter("idle_seconds").parse().unwrap_or(0) * SECOND,
             is_waiting: true,
+            has_seen_process: false,
             is_repair: true,
         });
         if !task.is_waiting {
@@ -192,9 +185,14 @@ impl World {
                 None => Outcome::Succeeded,
             });
         }
-        if machine.job_until.is_some() && task.until > now {
-            return None;
+        if is_stopped && !is_old {
+            return Some(Outcome::Stopped);
         }
+        task.has_seen_process |= matches!(processes, Processes::Listed(1..));
+        let is_drained = parameter("drained") == "true" && !task.has_seen_process;
+        // An agent of release 0.2.0 does not wait for processes that it cannot list.
+        IdleWait { is_drained: is_drained || is_old, is_overdue: task.until <= now }
+            .end(processes)?;
         if parameter("name") == AWAIT_IDLE {
             return Some(Outcome::Succeeded);
         }
@@ -222,15 +220,21 @@ impl Machine {
         }
     }
 
-    fn preflight(&mut self, command: &NodeCommand, now: u64) -> Option<Outcome> {
+    /// Runs a preflight check. `is_listed` says whether a scheduler showed a job before the check began.
+    fn preflight(&mut self, command: &NodeCommand, is_listed: bool, now: u64) -> Option<Outcome> {
         if command.parameters.get("name").is_none_or(|name| name != BURN_IN) {
             return Some(Outcome::CouldNotRun(
                 "diagnostic \"burnin\" is not allowed on this node; name one of burn-in as name=...",
             ));
         }
         let command_id = command.id.to_string();
-        let task =
-            Task { command_id, until: now + 2 * MINUTE, is_waiting: false, is_repair: false };
+        let task = Task {
+            command_id,
+            until: now + 2 * MINUTE,
+            is_waiting: false,
+            has_seen_process: false,
+            is_repair: false,
+        };
         if self.task.get_or_insert(task).until > now {
             return None;
         }
@@ -243,7 +247,11 @@ impl Machine {
                 self.faulty_at = now;
                 Outcome::Failed("exit status: 1: a GPU computes wrong results")
             }
-            _ if self.job_until.is_some() => Outcome::Failed("exit status: 1: the GPUs are in use"),
+            // With any other job, nothing distinguishes the failure from a fault (docs/repairs.md).
+            _ if self.job.is_some() => {
+                self.faulty_at = if is_listed { self.faulty_at } else { now };
+                Outcome::Failed("exit status: 1: the GPUs are in use")
+            }
             _ => self.check_gpus(now),
         })
     }

@@ -1,5 +1,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
+use navarch_reports::idle_wait::Processes;
+
 use super::agent::Task;
 use crate::{
     scenario::{Defect, NoticeKind, Remedy},
@@ -45,12 +47,18 @@ pub(crate) struct Machine {
     /// Whether the next health report is sent without waiting for the interval.
     pub(crate) has_news: bool,
     pub(crate) task: Option<Task>,
+    /// When the agent sent its last heartbeat, and whether that listed a GPU process.
+    pub(crate) heartbeat_at: u64,
+    pub(crate) reported_process: bool,
+    /// Whether the agent's last health report had a failing check.
+    pub(crate) reported_failure: bool,
+    /// The boot in which the agent last reported XID 79, which stops the work on a GPU.
+    pub(crate) stopped_in_boot: Option<u32>,
 
     /// Navarch's reason for cordoning the machine in the workload system.
     pub(crate) cordon: Option<String>,
     pub(crate) is_removed_from_scheduler: bool,
-    pub(crate) job_since: u64,
-    pub(crate) job_until: Option<u64>,
+    pub(crate) job: Option<Job>,
     pub(crate) next_job_at: u64,
     pub(crate) jobs: u64,
 
@@ -59,6 +67,8 @@ pub(crate) struct Machine {
     pub(crate) request: Option<Request>,
     /// Whether a rollout's program has unloaded the driver, which a reboot loads again.
     pub(crate) awaits_reboot: bool,
+    /// Whether Navarch has accepted an operator's request to terminate the machine.
+    pub(crate) is_given_up: bool,
 
     /// The last times at which the machine had a fault, and at which its agent was silent.
     pub(crate) faulty_at: u64,
@@ -82,6 +92,19 @@ pub(crate) struct Machine {
     pub(crate) is_fixed_unseen: bool,
     /// Whether the cloud terminated the machine without a notice.
     pub(crate) has_vanished: bool,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct Job {
+    pub(crate) since: u64,
+    pub(crate) until: u64,
+    /// From when the workload system knows about the job.
+    pub(crate) listed_at: u64,
+    /// Whether the job has a process on a GPU, which the agent can see.
+    pub(crate) uses_gpus: bool,
+    pub(crate) holds_all_gpus: bool,
+    /// Whether the job started without regard to a cordon.
+    pub(crate) is_stray: bool,
 }
 
 #[derive(Clone)]
@@ -114,7 +137,20 @@ pub(crate) struct Notice {
 pub(crate) struct Hold {
     pub(crate) since: u64,
     pub(crate) is_in_scheduler: bool,
-    pub(crate) drain_deadline: Option<u64>,
+    pub(crate) drain: Option<Drain>,
+}
+
+/// The terms of an operator's drain.
+#[derive(Clone, Copy)]
+pub(crate) struct Drain {
+    /// When the operator last ran the command.
+    pub(crate) at: u64,
+    /// `None` without a deadline, and once the drain has found the node free.
+    pub(crate) deadline: Option<u64>,
+    /// Whether the operator terminates the machine afterward.
+    pub(crate) terminates: bool,
+    /// When `navarch drain --wait` would last have succeeded.
+    pub(crate) succeeded_at: u64,
 }
 
 /// A repair that an operator requested with `navarch node repair`.
@@ -144,6 +180,34 @@ impl Machine {
 
     pub(crate) fn fails_check(&self, now: u64) -> bool {
         self.driver_unloaded_until > now || self.faults.iter().any(|fault| fault.xid.is_none())
+    }
+
+    /// Returns whether a process can open the GPUs.
+    pub(crate) fn can_start_job(&self, now: u64) -> bool {
+        self.is_running(now)
+            && self.driver_unloaded_until <= now
+            && self.task.as_ref().is_none_or(|task| task.is_waiting)
+    }
+
+    /// Starts a job. Two of three jobs hold all of the machine's GPUs.
+    pub(crate) fn start_job(&mut self, since: u64, until: u64) -> &mut Job {
+        self.jobs += 1;
+        let holds_all_gpus = !(self.jobs + self.number as u64).is_multiple_of(3);
+        let (listed_at, uses_gpus, is_stray) = (since, true, false);
+        self.job.insert(Job { since, until, listed_at, uses_gpus, holds_all_gpus, is_stray })
+    }
+
+    /// Returns the machine's job if the workload system knows about it.
+    pub(crate) fn listed_job(&self, now: u64) -> Option<Job> {
+        self.job.filter(|job| job.listed_at <= now)
+    }
+
+    /// Returns what the driver says about the processes on the GPUs.
+    pub(crate) fn processes(&self, now: u64) -> Processes {
+        match self.job.is_some_and(|job| job.uses_gpus) {
+            false if self.driver_unloaded_until > now => Processes::Unknown,
+            is_used => Processes::Listed(is_used.into()),
+        }
     }
 
     pub(super) fn advance_to(&mut self, now: u64) {
@@ -186,7 +250,7 @@ impl Machine {
         if std::mem::take(&mut self.awaits_reboot) {
             self.driver_unloaded_until = 0;
         }
-        (self.job_until, self.task, self.is_registered) = (None, None, false);
+        (self.job, self.task, self.is_registered) = (None, None, false);
         if self.defect != Some(Defect::NoAgent) {
             self.agent_dead_until = 0;
         }
@@ -200,7 +264,7 @@ impl Machine {
 
     pub(crate) fn terminate(&mut self, now: u64) {
         self.terminated_at.get_or_insert(now);
-        self.job_until = None;
+        self.job = None;
     }
 
     pub(super) fn gpu_uuid(&self, index: u32) -> String {

@@ -15,7 +15,7 @@ use navarch_proto::api::NodeStatus;
 pub(crate) use self::{
     agent::AgentLink,
     cloud::Cloud,
-    machine::{GpuFault, Hold, Machine, Notice, Request},
+    machine::{Drain, GpuFault, Hold, Job, Machine, Notice, Request},
 };
 use crate::{
     scenario::{NoticeKind, Remedy, RolloutOrder},
@@ -48,6 +48,9 @@ pub(crate) struct World {
     pub(crate) pools: Vec<PoolControls>,
     pub(crate) cloud: Cloud,
     pub(crate) scheduler_down_until: u64,
+    pub(crate) webhook_down_until: u64,
+    /// Whether the scenario raises the feature level.
+    pub(crate) raises_level: bool,
     /// What Navarch has done to machines since the invariants were last checked.
     pub(crate) disruptions: Vec<Disruption>,
 }
@@ -119,6 +122,8 @@ impl SharedWorld {
             setup,
             cloud: Cloud::default(),
             scheduler_down_until: 0,
+            webhook_down_until: 0,
+            raises_level: false,
             disruptions: Vec::new(),
         })))
     }
@@ -152,7 +157,7 @@ impl World {
     fn disrupt(&mut self, number: usize, act: Act, sent_at: u64) {
         let machine = &mut self.machines[number];
         self.disruptions.push(Disruption { act, machine: machine.clone(), sent_at });
-        machine.job_until = None;
+        machine.job = None;
     }
 
     /// Advances the simulation to `now`: temporary faults clear, announced interruptions happen,
@@ -182,21 +187,19 @@ impl World {
         let (now, accepts_work) = (self.now, self.accepts_work(&self.machines[number], fleet));
         let machine = &mut self.machines[number];
         let draw = mix(self.seed, (number as u64) << 32 | machine.jobs);
-        if machine.job_until.is_some_and(|until| until <= now) {
-            machine.job_until = None;
+        if machine.job.is_some_and(|job| job.until <= now) {
+            machine.job = None;
             machine.next_job_at = now + draw % self.setup.job_gap.max(1) * SECOND;
         }
         let queue = &mut self.pools[machine.pool].queue;
         let has_job = match self.setup.pools[machine.pool].has_queue() {
             true => *queue > 0,
-            false => machine.next_job_at <= now,
+            false => machine.next_job_at <= now && !self.setup.scripted_jobs,
         };
-        if accepts_work && machine.job_until.is_none() && has_job {
+        if accepts_work && machine.job.is_none() && has_job {
             *queue = queue.saturating_sub(1);
             let minutes = if draw.is_multiple_of(4) { 70 + draw / 4 % 80 } else { 2 + draw % 20 };
-            machine.job_until = Some(now + minutes * MINUTE);
-            machine.job_since = now;
-            machine.jobs += 1;
+            machine.start_job(now, now + minutes * MINUTE);
         }
     }
 

@@ -1,12 +1,18 @@
 //! The requests that a machine's agent sends.
 
-use navarch_fleet::{AGENT_LABEL, NVLINK_LABEL, PROGRAMS_LABEL, REPAIR_LABEL, TOPOLOGY_LABEL};
+use navarch_fleet::{
+    AGENT_LABEL, GPU_PROCESSES_LABEL, NVLINK_LABEL, PROGRAMS_LABEL, REPAIR_LABEL, TOPOLOGY_LABEL,
+};
 use navarch_proto::api::{
-    GpuInfo, GpuMetrics, HealthCheckResult, HealthEvent, HealthEventType, HealthStatus,
-    MachineChecks, NodeMetadata, NodeMetrics, NoticeSet, RegisterNodeRequest, ReportHealthRequest,
+    GpuInfo, GpuMetrics, GpuProcesses, HealthCheckResult, HealthEvent, HealthEventType,
+    HealthStatus, HeartbeatRequest, MachineChecks, NodeMetadata, NodeMetrics, NoticeSet,
+    RegisterNodeRequest, ReportHealthRequest,
 };
 use navarch_provider::labels;
-use navarch_reports::machine_checks::{Rule, problem};
+use navarch_reports::{
+    idle_wait::Processes,
+    machine_checks::{Rule, problem},
+};
 
 use super::{
     ANNOUNCEMENT, FLAWED_UPGRADE, MAINTENANCE_WINDOW, Machine, Notice, UPGRADE, machine::GPUS,
@@ -26,6 +32,7 @@ impl Machine {
         }
         if !self.has_old_agent {
             labels.insert(AGENT_LABEL.to_owned(), "new".to_owned());
+            labels.insert(GPU_PROCESSES_LABEL.to_owned(), "true".to_owned());
             labels.insert(PROGRAMS_LABEL.to_owned(), format!("{UPGRADE},{FLAWED_UPGRADE}"));
         }
         if let Some(rack) = self.rack {
@@ -48,10 +55,20 @@ impl Machine {
         }
     }
 
-    pub(super) fn metrics(&self) -> NodeMetrics {
-        let utilization_percent = if self.job_until.is_some() { 95.0 } else { 0.0 };
+    pub(super) fn heartbeat(&mut self, now: u64) -> HeartbeatRequest {
+        let processes = self.processes(now);
+        let in_use = matches!(processes, Processes::Listed(1..));
+        let error = if processes == Processes::Unknown { "the driver is not loaded" } else { "" };
+        let report = GpuProcesses { in_use, error: error.to_owned(), ..GpuProcesses::default() };
+        let utilization_percent = if in_use { 95.0 } else { 0.0 };
         let gpu = GpuMetrics { utilization_percent, ..GpuMetrics::default() };
-        NodeMetrics { gpu_metrics: vec![gpu], ..NodeMetrics::default() }
+        (self.heartbeat_at, self.reported_process) = (now, in_use);
+        HeartbeatRequest {
+            node_id: self.id.clone(),
+            metrics: Some(NodeMetrics { gpu_metrics: vec![gpu], ..NodeMetrics::default() }),
+            gpu_processes: (!self.has_old_agent).then_some(report),
+            ..HeartbeatRequest::default()
+        }
     }
 
     /// Returns whether the agent has yet to report a fault, or a new or ended interruption notice.
@@ -83,6 +100,9 @@ impl Machine {
         let (mut events, mut notices, gpu) = (Vec::new(), Vec::new(), self.gpu_uuid(0));
         for fault in self.faults.iter_mut().filter(|fault| fault.reported_at.is_none()) {
             fault.reported_at = Some(now);
+            if fault.xid == Some(79) {
+                self.stopped_in_boot = Some(self.boots);
+            }
             events.extend(fault.xid.map(|code| HealthEvent {
                 gpu_uuid: gpu.clone(),
                 event_type: HealthEventType::Xid.into(),
@@ -105,6 +125,7 @@ impl Machine {
         }
         (self.reported_at, self.has_news) = (now, false);
         let notices = (!self.has_old_agent).then_some(NoticeSet { events: notices });
+        self.reported_failure = fails || !results.is_empty();
         results.push(check);
         ReportHealthRequest {
             node_id: self.id.clone(),

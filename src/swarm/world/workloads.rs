@@ -7,7 +7,7 @@ use navarch_scheduler::{
     Eviction, Scheduler, SchedulerError, SchedulerNode, Snapshot, WaitingWork, Work,
 };
 
-use super::{Act, Machine, SharedWorld, World};
+use super::{Act, Job, Machine, SharedWorld, World, machine::GPUS};
 use crate::{
     scenario::Defect,
     setup::{Workloads, pool_name},
@@ -49,7 +49,11 @@ impl World {
     }
 
     fn scheduler_node(&self, machine: &Machine) -> SchedulerNode {
-        let job = |_| Work { id: format!("job {}", machine.jobs), ..Work::default() };
+        let job = |job: Job| Work {
+            id: format!("job {}{:03}", machine.number, machine.jobs),
+            gpus: if job.holds_all_gpus { GPUS } else { 1 },
+            ..Work::default()
+        };
         let is_held = machine.hold.is_some_and(|hold| hold.is_in_scheduler);
         let is_rejected = self.join_defect(machine) == Some(Defect::IsRejected);
         let rejection = is_rejected.then(|| "Low RealMemory".to_owned());
@@ -66,7 +70,8 @@ impl World {
             is_dynamic: true,
             cordoned_by_us: machine.cordon.clone(),
             cordoned_by_others: is_held.then(|| "maintenance".to_owned()).or(rejection),
-            work: machine.job_until.map(job).into_iter().collect(),
+            gpus: Some(GPUS),
+            work: machine.listed_job(self.now).map(job).into_iter().collect(),
             ..SchedulerNode::default()
         }
     }
@@ -110,7 +115,7 @@ impl Scheduler for SharedWorld {
 
     async fn evict(&self, node: &str, eviction: Eviction) -> Result<(), SchedulerError> {
         self.call_scheduler(|world| {
-            let is_busy = |number: &usize| world.machines[*number].job_until.is_some();
+            let is_busy = |number: &usize| world.machines[*number].listed_job(world.now).is_some();
             if let Some(number) = world.number_of(node).filter(is_busy)
                 && eviction == Eviction::Everything
             {
@@ -146,7 +151,11 @@ impl Notifier for SharedWorld {
 
     async fn drain_status(&self, node_id: &str) -> Result<DrainStatus, NotifyError> {
         let world = self.lock();
-        let job = world.number_of(node_id).and_then(|number| world.machines[number].job_until);
+        if world.webhook_down_until > world.now {
+            return Err(NotifyError::Failed("the webhook does not respond".to_owned()));
+        }
+        let job =
+            world.number_of(node_id).and_then(|one| world.machines[one].listed_job(world.now));
         Ok(DrainStatus { drained: job.is_none(), message: String::new() })
     }
 }

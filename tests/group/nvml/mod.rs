@@ -216,8 +216,9 @@ async fn agent_resets_gpus_once_idle_and_machine_is_not_replaced() {
 
     fs::write(&gpus, "busy 0 1\nxid 2 95\n").unwrap();
     until(&turn.host, "the wait for idle GPUs", LIMIT, || async {
-        let log = agent.log_tail();
-        if log.contains("the GPUs are in use") { Ok(()) } else { Err(log) }
+        let node = node(&client, &id).await?;
+        let waits = node.waits_for.contains("process") && !node.drained;
+        if waits { Ok(()) } else { Err(format!("{node:?}")) }
     })
     .await
     .unwrap();

@@ -103,7 +103,7 @@ async fn unreadable_gpu_metrics_are_unknown_and_gpu_reset_waits_until_processes_
     until_printed(&turn, &group, &format!("get {id}"), &["(memory unknown)"]).await;
 
     fs::write(&gpus, "hidden 0\nxid 2 95\n").unwrap();
-    let why = ["reset-gpu waits", "list the processes of GPU 0", "permission"];
+    let why = ["the agent cannot list the GPU processes", "of GPU 0", "permission"];
     until_printed(&turn, &group, &format!("explain node {id}"), &why).await;
     let trace = folder.join("gpus.reset");
     assert!(!trace.exists(), "the GPUs must not be reset while a job may be running");
@@ -117,7 +117,9 @@ async fn unreadable_gpu_metrics_are_unknown_and_gpu_reset_waits_until_processes_
 #[tokio::test]
 async fn pausing_the_pool_stops_a_gpu_reset_that_is_waiting_on_the_agent() {
     let turn = Turn::take().await;
-    let (group, client, program, id) = one_machine(&turn).await;
+    // Otherwise, the drain would wait for the processes, and the agent would get no command.
+    let keys = ", workload: {ignore_gpu_processes: true}";
+    let (group, client, program, id) = super::one_machine_with(&turn, &[], keys).await;
     let folder = prepare(&group, "hidden 0\n");
     let allowed = format!("reset-gpu={}", repair_socket(&folder, &folder.join("gpus")).display());
     let more = ["--provider", "cloud", "--diagnostic", allowed.as_str()];

@@ -92,6 +92,7 @@ pub(super) async fn run(host: &Host, plan: &Plan, id: &str, number: u32) -> Resu
             node_id: id.to_owned(),
             timestamp: Some(from_unix_ms(host.clock.wall_ms())),
             metrics: Some(api::NodeMetrics { gpu_metrics, ..Default::default() }),
+            ..api::HeartbeatRequest::default()
         };
         caller.call::<rpc::Heartbeat>(request, LONGEST_CALL)
     });

@@ -230,5 +230,6 @@ fn heartbeat(number: usize) -> api::HeartbeatRequest {
             memory_usage_percent: 40.0,
             gpu_metrics: gpu_metrics.collect(),
         }),
+        ..api::HeartbeatRequest::default()
     }
 }

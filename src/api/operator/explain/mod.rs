@@ -1,8 +1,9 @@
-//! Explains the state of a pool, node or instance. Any replica can respond.
+//! Explains the state of a pool, node, instance or job. Any replica can respond.
 
 mod check_clearing;
 mod conditions;
 mod instance;
+mod job;
 mod node;
 mod operation;
 mod pool;
@@ -35,7 +36,7 @@ use crate::{
 /// The maximum number of events in an explanation.
 const MAX_EVENTS: usize = 20;
 
-/// Explains the pool, node or instance named in the request.
+/// Explains the pool, node, instance or job named in the request.
 pub(crate) async fn explain(
     call: Call,
     request: ExplainRequest,
@@ -48,8 +49,9 @@ pub(crate) async fn explain(
         "pool" => explain_pool(fleet, id, &call.api.autoscalers, &call.api.liveness, now),
         "node" => node::explain(fleet, id, now),
         "instance" => instance::explain(fleet, id, now),
+        "job" => job::explain(fleet, id, now),
         _ => Err(Status::invalid_argument(format!(
-            "{:?} is not a valid subject; use pool/NAME, node/ID or instance/ID",
+            "{:?} is not a valid subject; use pool/NAME, node/ID, instance/ID or job/ID",
             request.subject
         ))),
     }?;

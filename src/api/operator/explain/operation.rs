@@ -29,6 +29,8 @@ pub(crate) fn findings(fleet: &FleetState, node: &Node, now: LogTime) -> Vec<Fin
     let done = info.steps.iter().take(operation.done.len());
     findings.extend(done.map(|step| finding("finished step", finished(step, now))));
     findings.extend(operation.step().map(|_| finding("current step", current(&info, now))));
+    findings
+        .extend(info.jobs.iter().map(|job| finding("job", navarch_fleet::describe_outcome(job))));
     findings.extend(later_steps(&info).map(|steps| finding("next steps", steps)));
     findings
 }

@@ -10,7 +10,7 @@ use navarch_proto::{
     fleet::{
         Autoscaling, DrainNode, ForgetNode, NotifierSpec, PoolProvider, PoolSpec, ProviderSpec,
         QueueCommand, Reactive, RecordVerdict, RejectionCode, RetryPool, ScalePool, Settings,
-        UncordonNode, autoscaling::Strategy, proposal::Kind,
+        TerminateInstance, UncordonNode, autoscaling::Strategy, proposal::Kind,
     },
 };
 use navarch_store::Author;
@@ -185,7 +185,10 @@ impl Deadlines {
         self.check_backoff(scene);
         self.after(scene, "command-expired", |_| true, 20 * MINUTE);
         let drained = format!("node/{}", self.drained);
-        self.after(scene, "node-drained", |subject| subject == drained, HOUR);
+        // The work outlasts the operator's deadline, so the node is not drained and an alert fires.
+        assert_eq!(self.since_start(scene, "node-drained", |subject| subject == drained), [0; 0]);
+        let fleet = scene.fleet();
+        assert!(fleet.alerts().any(|one| one.over.is_none() && *one.subject == *drained));
         self.tidy(scene).await;
     }
 
@@ -201,7 +204,7 @@ impl Deadlines {
     }
 
     /// Asserts that the silent node is lost one timeout after its last heartbeat or the failover,
-    /// and is terminated at its drain deadline, because the webhook never reports it as drained.
+    /// and is kept past the drain deadline, because the webhook still reports its work.
     fn check_loss(&self, scene: &Scene, opened_ms: Option<u64>) {
         let seen_ms = opened_ms.unwrap_or(self.last_heartbeat_ms);
         let silent = format!("node/{}", self.silent);
@@ -212,11 +215,8 @@ impl Deadlines {
         let gone = self.since_start(scene, "node-terminated", |subject| subject == silent);
         let began_ms = self.since_start(scene, "node-draining", |subject| subject == silent)[0];
         assert!(began_ms <= lost[0] + 10_000, "lost at {lost:?}, draining at {began_ms}");
-        let drained = self.since_start(scene, "node-drained", |subject| subject == silent);
-        assert_second("node-drained", drained.first().copied(), began_ms + HOUR * 1_000);
-        assert!(gone[0] <= drained[0] + 10_000, "the machine must be terminated");
-        let nodes = scene.nodes("silent");
-        assert!(nodes.len() == 3 && !nodes.contains(&self.silent), "the machine must be replaced");
+        assert_eq!(gone, [0; 0], "a silent agent does not permit ending reported work");
+        assert!(scene.nodes("silent").contains(&self.silent));
     }
 
     /// Asserts that a machine that never registers fails one timeout after it is seen running, and
@@ -257,8 +257,9 @@ impl Deadlines {
         let due_ms = self.start_ms + 10 * MINUTE * 1_000;
         assert!((due_ms..=due_ms + 5_000).contains(&began_ms), "due {due_ms}, began {began_ms}");
         // The drain deadline is measured from the start of the drain.
-        let drained = self.since_start(scene, "node-drained", |subject| subject == ill);
-        assert_second("node-drained", drained.first().copied(), began_ms + HOUR * 1_000);
+        let steps = self.since_start(scene, "operation-step-finished", |subject| subject == ill);
+        let ended_ms = steps.into_iter().find(|at| *at > began_ms);
+        assert_second("the end of the drain", ended_ms, began_ms + HOUR * 1_000);
         assert!(!scene.nodes("ill").contains(&self.ill));
     }
 
@@ -300,7 +301,12 @@ impl Deadlines {
         let node_id = self.drained.clone();
         let uncordon = UncordonNode { node_id, ..UncordonNode::default() };
         scene.propose(Kind::UncordonNode(uncordon)).unwrap();
+        let instance_id = scene.fleet().find_instance(&self.silent).unwrap().id.to_string();
+        let terminate = TerminateInstance { instance_id, ..TerminateInstance::default() };
+        scene.propose(Kind::TerminateInstance(terminate)).unwrap();
         scene.sleep(2 * HOUR).await;
+        let nodes = scene.nodes("silent");
+        assert!(nodes.len() == 3 && !nodes.contains(&self.silent), "the machine must be replaced");
         let fleet = scene.fleet();
         assert_eq!(fleet.backoffs().count(), 0, "refusals are forgotten");
         assert_eq!(fleet.pool_counts("dumb").occupancy(), 0);

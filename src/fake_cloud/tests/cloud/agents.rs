@@ -124,7 +124,10 @@ impl ControlPlaneService for Replica {
                 of_node.map(|(_, command)| command.clone()).collect()
             };
             if !commands.is_empty() {
-                return Ok(Response::new(api::PollCommandsResponse { commands }));
+                return Ok(Response::new(api::PollCommandsResponse {
+                    commands,
+                    ..api::PollCommandsResponse::default()
+                }));
             }
             self.clock.sleep(Duration::from_millis(100)).await;
         }

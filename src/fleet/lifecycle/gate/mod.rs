@@ -13,7 +13,7 @@ use navarch_proto::fleet::Witness;
 
 pub(crate) use self::usage::PER_HOUR_PERCENT;
 use self::usage::Usage;
-use super::{Cause, Operation, Rollout, RolloutId, RolloutLoad, Step};
+use super::{Cause, Need, Operation, Rollout, RolloutId, RolloutLoad, Step};
 use crate::{
     feature::Feature,
     ids::PoolName,
@@ -47,7 +47,7 @@ named_enum! {
         Needed = "needed",
         /// The node is reachable and has not been drained, so it may be running jobs.
         NotDrained = "not-drained",
-        /// The scheduler has not confirmed that no work would be lost.
+        /// The node may have work, which the operation may not end yet.
         Witness = "witness",
     }
 }
@@ -130,6 +130,33 @@ impl FleetState {
         Some(stops.into_iter().find_map(|rule| rules::check(rule, &request))?.reason)
     }
 
+    /// Returns whether a repair of the node's fault could run, apart from the disruption budget.
+    pub(crate) fn may_repair_now(&self, node: &Node, now: LogTime) -> bool {
+        let stops = [
+            GateRule::Suspended,
+            GateRule::Observe,
+            GateRule::Pause,
+            GateRule::Maintenance,
+            GateRule::Breaker,
+        ];
+        self.with_repair(node, None, now, |request| {
+            stops.into_iter().all(|rule| rules::check(rule, request).is_none())
+        })
+    }
+
+    /// Evaluates a request to drain the node for a fault, whatever operation the node has.
+    fn with_repair<T>(
+        &self,
+        node: &Node,
+        usage: Option<Usage>,
+        now: LogTime,
+        evaluate: impl FnOnce(&Request<'_>) -> T,
+    ) -> T {
+        let (step, witness, planned) = (Step::Drain, Witness::Unspecified, None);
+        let operation = &Need::new(Cause::Fault, step, String::new()).to_operation(node, now);
+        evaluate(&Request { fleet: self, now, node, operation, step, witness, usage, planned })
+    }
+
     /// Returns whether the instance's provider is in observe mode.
     pub fn is_observed(&self, instance: &Instance) -> bool {
         self.observes(instance.provider.as_str())
@@ -140,7 +167,21 @@ impl FleetState {
     }
 }
 
-impl Gate<'_> {
+impl<'a> Gate<'a> {
+    pub(crate) fn fleet(&self) -> &'a FleetState {
+        self.fleet
+    }
+
+    pub(crate) fn now(&self) -> LogTime {
+        self.now
+    }
+
+    /// Returns whether so much of the node's pool is faulty that a common cause is likely.
+    pub(crate) fn is_part_of_mass_fault(&mut self, node: &Node) -> bool {
+        let usage = self.usage_of(node).copied();
+        self.fleet.with_repair(node, usage, self.now, |request| request.mass_fault().is_some())
+    }
+
     /// Decides whether `step` of the node's operation may start now.
     ///
     /// # Errors
@@ -194,7 +235,7 @@ impl Gate<'_> {
                 let reason = format!("instance {} is {}", instance.id, instance.state);
                 Err(Denial { rule: GateRule::Needed, reason, until: None })
             }
-            // The node is treated as idle, because its jobs were checked when the step started.
+            // The node's work is not checked here: the call also needs a `Clearance`.
             Some(node) if step != Step::Terminate && self.fleet.supports(Feature::Operations) => {
                 self.check(node, step, Witness::Idle)
             }

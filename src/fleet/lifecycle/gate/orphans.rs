@@ -35,7 +35,8 @@ impl Gate<'_> {
         };
         let step = node.operation().and_then(|operation| operation.step());
         if node.is_orphan_being_removed() && step == Some(Step::Terminate) {
-            return self.check(node, Step::Terminate, Witness::Unspecified);
+            // The leader checks the node's work, and a `Clearance` is needed to call the provider.
+            return self.check(node, Step::Terminate, Witness::Idle);
         }
         let reason = format!("the machine's node {} is not drained", node.id);
         Err(Denial { rule: GateRule::NotDrained, reason, until: None })

@@ -24,7 +24,7 @@ impl Gate<'_> {
         let ahead = Some(rollout.count(MemberState::InProgress) + self.turns);
         let load = self.load_of(rollout);
         // The cordon that this rollout set when it failed on the node must not block the retry.
-        let is_retry = rollout.member(node.id.as_str()).is_some_and(|one| node.is_held_for(one));
+        let is_retry = fleet.is_held_by_rollout(node, rollout);
         let mut own = load.clone();
         own.others.retain(|id| *id != node.id);
         let planned = Some(Planned { rollout, load: &own, ahead });

@@ -4,6 +4,7 @@ use navarch_proto::fleet::Witness;
 
 use super::{Denial, GateRule, Request};
 use crate::{
+    feature::Feature,
     lifecycle::{Cause, Condition, Step},
     model::{BreakerKey, Pool, SchedulingState},
     state::FleetState,
@@ -142,7 +143,7 @@ impl Request<'_> {
 
     /// Denies a step if too much of the pool is faulty. A bad job or health rule can spread faults
     /// too slowly to open a circuit breaker.
-    fn mass_fault(&self) -> Option<Objection> {
+    pub(super) fn mass_fault(&self) -> Option<Objection> {
         let (usage, percent) = (self.usage?, self.fleet.settings().breaker_open_percent);
         let keys = [BreakerKey::pool(self.node.pool.as_ref()?.as_str()), BreakerKey::fleet()];
         let mut breakers = keys.iter().filter_map(|key| self.fleet.breaker(key));
@@ -202,14 +203,22 @@ impl Request<'_> {
     }
 
     fn not_drained(&self) -> Option<Objection> {
-        let is_drained =
-            matches!(self.node.administrative, SchedulingState::Draining(drain) if drain.drained);
+        let is_drained = match self.fleet.supports(Feature::Occupancy) {
+            true => self.operation.drain.is_some() && !self.operation.plan.contains(&Step::Drain),
+            false => {
+                matches!(self.node.administrative, SchedulingState::Draining(one) if one.drained)
+            }
+        };
         let may_work = !is_drained && !self.node.is_lost() && !self.node.awaits_preflight;
         objection(self.step.ends_work() && may_work, "the node is not drained")
     }
 
     fn witness(&self) -> Option<Objection> {
         match self.cause() {
+            _ if self.step.ends_work() && self.fleet.supports(Feature::Occupancy) => objection(
+                !self.fleet.permits(self.node, self.witness, self.now),
+                "the node may have work, and the operation's deadline has not passed",
+            ),
             Cause::Unreachable => objection(
                 self.witness == Witness::Busy
                     || (self.witness != Witness::Idle && self.fleet.has_scheduler(self.node)),

@@ -37,7 +37,8 @@ impl Node {
         self.metadata().labels.contains_key(AGENT_LABEL)
     }
 
-    /// Returns whether the node is in maintenance only because the rollout failed on it.
+    /// Returns whether the node's cordon has the message of a rollout's failure on it. Below feature
+    /// level 3, that is how a rollout recognizes its own cordon.
     pub fn is_held_for(&self, member: &Member) -> bool {
         self.operator_hold().is_some_and(|hold| hold.reason == member.message)
             && !member.message.is_empty()
@@ -92,7 +93,8 @@ impl FleetState {
         if node.pool.as_ref().is_some_and(|pool| self.is_retiring(pool.as_str())) {
             return Readiness::Lost("the node's pool is being removed".to_owned());
         }
-        let is_retry = node.is_held_for(member) && node.lifecycle().scheduler_hold_since.is_none();
+        let is_retry = self.is_held_by_rollout(node, rollout)
+            && node.lifecycle().scheduler_hold_since.is_none();
         let held = match node.operation() {
             _ if node.is_lost() && node.operation().is_none() => "the node sends no heartbeats",
             // A pending repair does not block the rollout's retry of a failed node, because the

@@ -121,7 +121,7 @@ fn operator_hold(node: &Node, now: LogTime) -> Option<OperatorHold> {
             Some(hold)
         }
         SchedulingState::Draining(drain) if !drain.for_verdict && removal(node).is_none() => {
-            let request = DrainRequest { deadline: drain.deadline };
+            let request = DrainRequest::until(drain.deadline);
             Some(OperatorHold { cordons: drain.cordoned_before, drain: Some(request), ..hold })
         }
         SchedulingState::Draining(drain) if drain.cordoned_before => {
@@ -193,9 +193,7 @@ fn convert_operation(state: &mut FleetState, context: &mut Context<'_>, before: 
         && may_drain
         && (drain.for_verdict || command.is_some() || removal(before).is_some())
     {
-        edit_operation(state, id, |one| {
-            one.drain = Some(DrainRequest { deadline: drain.deadline })
-        });
+        edit_operation(state, id, |one| one.drain = Some(DrainRequest::until(drain.deadline)));
     }
     if let Some((command, step)) = command {
         resume(state, context, id, &command, step);

@@ -78,7 +78,7 @@ pub(in crate::proposal) fn drain(
     )?;
     let hold = OperatorHold {
         cordons: node.operator_hold().is_some_and(|hold| hold.cordons),
-        drain: Some(DrainRequest { deadline: LogTime::optional(deadline_ms) }),
+        drain: Some(DrainRequest::until(LogTime::optional(deadline_ms))),
         ..OperatorHold::cordon(context.actor, &reason, context.now)
     };
     place(state, context, &node, hold, EventKind::NodeDraining);
@@ -102,7 +102,7 @@ fn place(
     // A cordon does not stop an operation's drain, so no cordon event is emitted in that case.
     let keeps_draining = hold.drain.is_none()
         && node.operation().is_some_and(|one| one.drain.is_some() && one.cause <= Cause::Operator);
-    let reopens = hold.drain.is_some() && stale_drains::reopen(state, context, node, &hold.reason);
+    let reopens = hold.drain.is_some() && stale_drains::request(state, context, node, &hold.reason);
     let hold = OperatorHold { cordons: hold.cordons || reopens, ..hold };
     edit(state, node.id.as_str(), |lifecycle| lifecycle.hold = Some(hold));
     let kind = (!keeps_draining && !reopens).then_some(kind);

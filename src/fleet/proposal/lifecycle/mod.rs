@@ -5,18 +5,21 @@
 //! |---|---|
 //! | `reports`, `findings` | conditions from agents, and from the leader |
 //! | `holds`, `stale_drains` | cordon, drain and uncordon, and drains that may be outdated |
+//! | `jobs` | job records, and the facts that decide whether work may be ended |
 //! | `requests` | proposals that create, cancel, retry or refresh operations |
 //! | `rollouts`, `rollout_turns` | rollouts, and the turns of their nodes |
 //! | `sweeps`, `check_runs` | sweeps of active checks, and their runs |
 //! | `steps`, `step_commands` | the start of a step, through the gate |
 //! | `results` | the end of a step |
 //! | `operations` | the creation and end of an operation |
-//! | `convert` | the conversion of the state when the level is raised |
+//! | `convert`, `messages` | the conversion of the state when the level is raised |
 
 mod check_runs;
 pub(super) mod convert;
 pub(super) mod findings;
 pub(super) mod holds;
+pub(super) mod jobs;
+pub(super) mod messages;
 mod operations;
 pub(super) mod reports;
 pub(super) mod requests;
@@ -205,6 +208,10 @@ fn perform(
         Transition::Replan(need) => operations::replan(state, context, node, need),
         Transition::Restate(need) => operations::restate(state, id, &need),
         Transition::MarkStarted => edit_operation(state, id, |one| one.started_at = Some(now)),
+        Transition::Count(drain, dead_work) => edit(state, id, |lifecycle| {
+            lifecycle.operation.iter_mut().for_each(|operation| operation.drain = drain);
+            lifecycle.dead_work = dead_work;
+        }),
         Transition::Conclude(result, message) => {
             results::conclude(state, context, node, result, &message)
         }

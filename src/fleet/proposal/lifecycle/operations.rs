@@ -5,11 +5,14 @@ use std::sync::Arc;
 use super::{edit, edit_operation, rollout_turns};
 use crate::{
     event::{Context, Event, EventKind, Subject},
+    feature::Feature,
     lifecycle::{
-        Cause, DrainRequest, Need, Operation, OperationId, OperationState, OperatorHold, Step,
+        Cause, DrainRequest, HoldOwner, Need, Operation, OperationId, OperationState, OperatorHold,
+        Step,
     },
     limits::{MAX_FINISHED_OPERATIONS, MAX_REASON_BYTES},
     model::Node,
+    occupancy::JobRule,
     proposal::commands,
     state::FleetState,
     text::stored,
@@ -24,7 +27,8 @@ fn plan_line(plan: &[Step]) -> String {
     plan.iter().map(|step| step.name()).collect::<Vec<_>>().join(", ")
 }
 
-/// Creates an operation, which inherits the drain and replacement of the node's current operation.
+/// Creates an operation. The drain and replacement of the node's current operation continue, but
+/// from feature level 3 on without their deadline.
 pub(super) fn create(
     state: &mut FleetState,
     context: &mut Context<'_>,
@@ -40,14 +44,15 @@ pub(super) fn create(
     let drain = earlier.filter(|one| one.drain.is_some()).and_then(|earlier| match need.cause {
         Cause::Preflight | Cause::Planned => None,
         Cause::Interruption if !node.is_interruption_near(&state.settings, now) => None,
-        Cause::ScaleDown | Cause::Orphan | Cause::NotJoined => {
-            Some(DrainRequest { deadline: None })
+        _ if state.supports(Feature::Occupancy) && JobRule::Ownership.is_enforced() => {
+            Some(DrainRequest::until(None))
         }
+        Cause::ScaleDown | Cause::Orphan | Cause::NotJoined => Some(DrainRequest::until(None)),
         // The new operation does not inherit a cloud interruption's or rollout's drain deadline.
         _ if matches!(earlier.cause, Cause::Interruption | Cause::Planned) => {
-            Some(DrainRequest { deadline: None })
+            Some(DrainRequest::until(None))
         }
-        _ => Some(DrainRequest { deadline: state.drain_deadline(node, earlier, now) }),
+        _ => Some(DrainRequest::until(state.drain_deadline(node, earlier, now))),
     });
     let operation = Operation {
         id,
@@ -124,10 +129,16 @@ pub(super) fn finish(
             Cause::Planned => operation.has_acted(),
             _ => false,
         };
+    let owner = match operation.rollout {
+        _ if !state.supports(Feature::TypedReasons) => HoldOwner::Operator,
+        Some(rollout) => HoldOwner::Rollout(rollout),
+        None => HoldOwner::Operation(operation.id),
+    };
     edit(state, id, |lifecycle| {
         lifecycle.operation = None;
         if needs_operator && lifecycle.hold.is_none() {
-            lifecycle.hold = Some(OperatorHold::cordon(&operation.actor, &message, context.now));
+            let hold = OperatorHold::cordon(&operation.actor, &message, context.now);
+            lifecycle.hold = Some(OperatorHold { owner, ..hold });
         }
     });
     rollout_turns::end(state, context, operation, end, &message);

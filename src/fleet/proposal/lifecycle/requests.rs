@@ -188,11 +188,12 @@ pub(in crate::proposal) fn retry(
                         state,
                         context,
                         &node,
-                        Need { conditions: operation.conditions, ..need },
+                        Need { conditions: operation.conditions.clone(), ..need },
                     )?;
-                    edit(state, node_id, |lifecycle| {
-                        drop(lifecycle.hold.take_if(|hold| hold.reason == operation.message))
-                    });
+                    let node = state.nodes.get(node_id);
+                    if node.is_some_and(|node| state.is_held_by_operation(node, &operation)) {
+                        edit(state, node_id, |lifecycle| lifecycle.hold = None);
+                    }
                     settle(state, context, node_id);
                     Ok(accepted)
                 }

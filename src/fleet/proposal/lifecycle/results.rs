@@ -43,6 +43,13 @@ impl CommandEnd<'_> {
         (node.operation()?.command.as_ref() == Some(&self.command.id)).then(|| Arc::clone(node))
     }
 
+    /// Remembers that the command's program had started, and may have changed the machine.
+    pub(in crate::proposal) fn record_start(&self, state: &mut FleetState) {
+        if let Some(node) = self.owner(state) {
+            edit_operation(state, node.id.as_str(), |operation| operation.program_started = true);
+        }
+    }
+
     /// Returns whether the agent reported a reboot as done only because the boot ID in the command
     /// was outdated. A node that has rebooted since the restore would have registered again.
     fn has_outdated_boot_id(&self, state: &FleetState, node: &Node) -> bool {

@@ -80,7 +80,7 @@ fn check(
 fn begin(state: &mut FleetState, context: &mut Context<'_>, rollout: &Rollout, node: &Node) {
     let (id, now) = (node.id.as_str(), context.now);
     let Some(member) = rollout.member(id) else { return };
-    let (is_retry, message) = (node.is_held_for(member), Arc::default());
+    let (is_retry, message) = (state.is_held_by_rollout(node, rollout), Arc::default());
     let member =
         Member { state: MemberState::InProgress, message, since: now, is_retry, ..member.clone() };
     rollouts::edit(state, rollout.id, |rollout| rollout.put(node.id.clone(), member));
@@ -89,7 +89,7 @@ fn begin(state: &mut FleetState, context: &mut Context<'_>, rollout: &Rollout, n
         // On a retry, a drain replaces the node's cordon at once, so that no job starts in between.
         edit(state, id, |lifecycle| {
             lifecycle.hold = None;
-            let drain = Some(DrainRequest { deadline: None });
+            let drain = Some(DrainRequest::until(None));
             lifecycle.operation.iter_mut().for_each(|operation| operation.drain = drain);
         });
     }

@@ -1,9 +1,14 @@
 //! Builds the commands with which agents and providers perform steps.
 
-use navarch_proto::{api::NodeCommandType, fleet::QueueCommand};
+use navarch_proto::{
+    api::NodeCommandType,
+    fleet::{QueueCommand, Witness},
+};
 
+use super::{edit_operation, messages};
 use crate::{
     event::Context,
+    feature::Feature,
     ids::CommandId,
     lifecycle::{AWAIT_IDLE, Operation, Permit, Step},
     model::Node,
@@ -24,8 +29,6 @@ const HOST_REPAIR_MS: u64 = 86_400_000;
 const PROGRAM_MS: u64 = 7_200_000;
 /// How long a rollout without a deadline waits for idle GPUs. Agents require a finite timeout.
 const NO_DEADLINE_MS: u64 = 3_650 * DAY_MS;
-/// The prefixes of an agent's errors for a program that was interrupted, or that asks for a retry.
-const INTERRUPTED: [&str; 4] = ["exit status", "signal", "the agent exited", "the agent was stop"];
 
 /// A command's parameters, and its timeout in milliseconds.
 type Details = (Vec<(&'static str, String)>, u64);
@@ -35,18 +38,23 @@ pub(super) fn send(
     state: &mut FleetState,
     context: &mut Context<'_>,
     node: &Node,
-    step: Step,
+    (step, witness): (Step, Witness),
     permit: &Permit,
 ) -> Result<CommandId, Refusal> {
     let now = context.now;
-    let (mut parameters, takes_ms) = details(state, node, step, now);
+    let (mut parameters, takes_ms) = details(state, node, step, witness, now);
     parameters.push(("gpus", node.gpu_count.to_string()));
     if let Some(action) = step.repair() {
         parameters.extend([("name", action.name().to_owned()), ("boot_id", node.boot_id())]);
     }
     // Agents deduplicate commands by ID. Log indexes repeat after a restore, so the time is added.
     let id = format!("{step}-{}-{}", context.index, now.as_ms());
-    queue(state, context, node, (&id, (parameters, takes_ms)), permit)
+    let command = queue(state, context, node, (&id, (parameters, takes_ms)), permit)?;
+    if step == Step::Preflight && state.supports(Feature::TypedReasons) {
+        let name = state.spec_of(node).map_or("", |spec| &spec.preflight).into();
+        edit_operation(state, node.id.as_str(), |operation| operation.preflight_check = name);
+    }
+    Ok(command)
 }
 
 pub(super) fn queue(
@@ -67,15 +75,26 @@ pub(super) fn queue(
     queue_command::apply(command, state, context).map(|_| id)
 }
 
-fn details(state: &FleetState, node: &Node, step: Step, now: LogTime) -> Details {
+/// Returns how long the node's work may still run, or `None` if its drain has no deadline.
+fn left_ms(state: &FleetState, node: &Node, witness: Witness, now: LogTime) -> Option<u64> {
+    if witness == Witness::Dead && state.supports(Feature::Occupancy) {
+        return Some(0);
+    }
+    let drain = node.operation()?.drain?;
+    Some(drain.deadline?.as_ms().saturating_sub(drain.suspended_at.unwrap_or(now).as_ms()))
+}
+
+fn details(state: &FleetState, node: &Node, step: Step, witness: Witness, now: LogTime) -> Details {
     let spec = state.spec_of(node);
     let rollout = node.operation().and_then(|operation| state.rollout_of(operation));
-    let deadline = node.operation().and_then(|operation| operation.drain?.deadline);
-    let left_ms = deadline.map(|at| at.as_ms().saturating_sub(now.as_ms()));
+    let left_ms = left_ms(state, node, witness, now);
+    // An agent that is a witness also waits for processes that start after the leader's decision.
+    let is_watched = state.supports(Feature::Occupancy) && state.has_agent_witness(node);
     // After a rollout has run its update program, the agent may be unable to list GPU processes, so
     // the node is assumed to be still drained. An attempt that only waited does not count.
-    let has_run = |one: &Operation| {
-        one.has_tried_repair() || INTERRUPTED.iter().any(|text| one.message.starts_with(text))
+    let has_run = |one: &Operation| match state.supports(Feature::TypedReasons) {
+        true => one.has_tried_repair() || one.program_started,
+        false => one.has_tried_repair() || messages::program_started(one),
     };
     let member = rollout.and_then(|rollout| rollout.member(node.id.as_str()));
     let is_drained = state.has_workload_system(node)
@@ -87,7 +106,7 @@ fn details(state: &FleetState, node: &Node, step: Step, now: LogTime) -> Details
     // command's timeout. Rollouts need no extension, because they wait in a separate step.
     let (idle_ms, extra_ms) = match (rollout, step) {
         (None, _) => (left_ms.unwrap_or(0), left_ms.unwrap_or(0)),
-        _ if is_drained && !awaits_idle_gpus => (0, 0),
+        _ if is_drained && !awaits_idle_gpus && !is_watched => (0, 0),
         (Some(_), _) => (left_ms.unwrap_or(NO_DEADLINE_MS), 0),
     };
     let text = |key, value: &str| (key, value.to_owned());
@@ -103,8 +122,12 @@ fn details(state: &FleetState, node: &Node, step: Step, now: LogTime) -> Details
             let name = text("name", &rollout.spec.program);
             (vec![name, for_rollout, idle, drained, reboots], PROGRAM_MS)
         }
-        (Step::ResetGpu, _) => (vec![idle], extra_ms + SHORT_STEP_MS),
-        (Step::Reboot, _) => (vec![idle], extra_ms + LONG_STEP_MS),
+        (Step::ResetGpu | Step::Reboot, _) => {
+            let takes_ms = if step == Step::Reboot { LONG_STEP_MS } else { SHORT_STEP_MS };
+            let may_be_blind = is_watched && (is_drained || state.expects_blind_agent(node));
+            let drained = may_be_blind.then(|| text("drained", "true"));
+            ([idle].into_iter().chain(drained).collect(), extra_ms + takes_ms)
+        }
         (Step::Restart, _) => (vec![by_provider], SHORT_STEP_MS),
         (Step::RepairHost, _) => {
             let limit_ms = spec.map(|spec| spec.host_repair_timeout_ms).filter(|ms| *ms > 0);

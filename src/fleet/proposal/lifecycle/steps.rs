@@ -6,16 +6,18 @@ use std::sync::Arc;
 use navarch_proto::fleet::{Accepted, AdvanceOperation, FailureKind, advance_operation::Change};
 
 use super::{
-    Note, edit_operation, operations::event, results, settle_from, stale_drains,
+    Note, edit_operation, jobs, operations::event, results, settle_from, stale_drains,
     step_commands::send,
 };
 use crate::{
     event::{Context, EventKind},
+    feature::Feature,
     gpu_driver::GPU_DRIVER_CHECK,
     lifecycle::{
         Cause, Condition, ConditionSource, DrainRequest, Operation, Permit, Step, StepResult,
     },
     model::{Instance, InstanceState, Node},
+    occupancy::FRESH_MS,
     outcome::Refusal,
     proposal::{
         commands, fail_instance, launch_failures, quarantined_gpus, shared, terminate_instance,
@@ -38,11 +40,14 @@ pub(in crate::proposal) fn advance(
         Change::Start if operation.started_at.is_none() => {
             let permit = state.gate(context.now).check(&node, step, proposal.witness());
             let permit = permit.map_err(|denial| Refusal::stale(denial.reason))?;
+            if step.ends_work() {
+                require_fresh(state, context, proposal)?;
+            }
             match has_stale_idle_report(state, context, &node, operation) {
                 true => edit_operation(state, node.id.as_str(), |one| {
                     one.plan.insert(0, Step::AwaitIdle)
                 }),
-                false => start(state, context, &node, step, &permit)?,
+                false => start(state, context, &node, (step, proposal), &permit)?,
             }
         }
         Change::Skip
@@ -52,6 +57,18 @@ pub(in crate::proposal) fn advance(
                 commands::cancel(state, context, command.as_str(), &proposal.reason);
             }
             results::conclude(state, context, &node, StepResult::Skipped, &proposal.reason);
+        }
+        // The drain stops waiting for work that the operation may end. The node is not drained.
+        Change::Skip
+            if step == Step::Drain
+                && operation.started_at.is_some()
+                && state.supports(Feature::Occupancy) =>
+        {
+            require_fresh(state, context, proposal)?;
+            if !state.permits(&node, proposal.witness(), context.now) {
+                return Err(Refusal::stale(format!("{} may not end work yet", operation.id)));
+            }
+            results::conclude(state, context, &node, StepResult::Succeeded, &proposal.reason);
         }
         Change::Confirm if operation.command.is_some() => {
             edit_operation(state, node.id.as_str(), |operation| operation.is_confirmed = true);
@@ -66,6 +83,22 @@ pub(in crate::proposal) fn advance(
     }
     settle_from(state, context, &node, Note::default());
     Ok(shared::accepted_node(state, node.id.as_str()))
+}
+
+/// Rejects a proposal that took so long to commit that its observation is outdated.
+fn require_fresh(
+    state: &FleetState,
+    context: &Context<'_>,
+    proposal: &AdvanceOperation,
+) -> Result<(), Refusal> {
+    let is_outdated = proposal.observed_ms.saturating_add(FRESH_MS) < context.now.as_ms();
+    match is_outdated && state.supports(Feature::Occupancy) {
+        true => Err(Refusal::stale(format!(
+            "the observation of the work on node {} is outdated; observe it again",
+            proposal.node_id
+        ))),
+        false => Ok(()),
+    }
 }
 
 /// Returns the operation and step that the proposal names, or a rejection if they are outdated.
@@ -86,8 +119,8 @@ fn current<'a>(
     })
 }
 
-/// Returns whether the agent must report idle GPUs again, for example after a pause. Without a
-/// workload system, a cordon does not keep new jobs off the node.
+/// Returns whether an agent that is no witness must wait for idle GPUs again, for example after a
+/// pause. Without a workload system, a cordon does not keep new jobs off the node.
 fn has_stale_idle_report(
     state: &FleetState,
     context: &Context<'_>,
@@ -105,17 +138,16 @@ fn start(
     state: &mut FleetState,
     context: &mut Context<'_>,
     node: &Node,
-    step: Step,
+    (step, proposal): (Step, &AdvanceOperation),
     permit: &Permit,
 ) -> Result<(), Refusal> {
     let Some(operation) = node.operation() else { return Ok(()) };
     let (now, mut drain, mut command) = (context.now, operation.drain, None);
     match step {
         Step::Drain => {
-            let deadline = drain.and_then(|drain| drain.deadline);
-            let deadline = deadline.or(state.new_drain_deadline(node, operation, now));
-            drain = Some(DrainRequest { deadline });
-            stale_drains::reopen(state, context, node, &operation.reason);
+            let new = || DrainRequest::until(state.new_drain_deadline(node, operation, now));
+            drain = Some(drain.filter(|drain| drain.deadline.is_some()).unwrap_or_else(new));
+            stale_drains::request(state, context, node, &operation.reason);
         }
         Step::AwaitIdle
         | Step::Preflight
@@ -124,7 +156,7 @@ fn start(
         | Step::Reboot
         | Step::Restart
         | Step::RepairHost => {
-            command = Some(send(state, context, node, step, permit)?);
+            command = Some(send(state, context, node, (step, proposal.witness()), permit)?);
         }
         Step::Terminate => {
             let running = state.instance_of(node).filter(|one| one.state == InstanceState::Running);
@@ -132,6 +164,7 @@ fn start(
                 Refusal::stale(format!("node {} has no running instance", node.id))
             })?;
             terminate(state, context, node, &instance, permit);
+            jobs::note_termination(state, node, proposal.witness());
         }
         Step::LaunchReplacement | Step::AwaitCloud | Step::Verify | Step::Check => {
             return Err(Refusal::invalid(format!("step {step} cannot be started directly")));
@@ -139,6 +172,7 @@ fn start(
     }
     let started = event(EventKind::OperationStepStarted, operation, &operation.reason);
     context.emit(started.change("step", "", step));
+    jobs::record_ended(state, context, node, &proposal.jobs, &operation.reason);
     edit_operation(state, node.id.as_str(), |operation| {
         (operation.started_at, operation.retry_at) = (Some(now), None);
         (operation.drain, operation.command, operation.waits_for) =
@@ -198,22 +232,26 @@ fn terminate(
     quarantined_gpus::quarantine(state, context, instance, gpus, &reason);
 }
 
-/// Returns the name of the pool's preflight check, unless it has changed since `check` began.
-fn preflight_name<'a>(state: &'a FleetState, node: &Node, check: &Operation) -> Option<&'a str> {
-    let name = &*state.spec_of(node)?.preflight;
-    let is_named =
-        |level| *check.reason == *crate::wording::wording!(level, awaiting_preflight(name));
-    (is_named(state.level()) || is_named(1)).then_some(name)
+/// Returns the name of the preflight check that an operation has run, if that is known.
+fn preflight_name<'a>(state: &'a FleetState, node: &Node, check: &'a Operation) -> Option<&'a str> {
+    match state.supports(Feature::TypedReasons) {
+        true => Some(&*check.preflight_check).filter(|name| !name.is_empty()),
+        false => super::messages::preflight_check(state, node, check),
+    }
 }
 
 /// Returns whether a preflight check is known to work: it is built into the agent, or another
 /// machine of the pool has passed it. A check that no machine has passed may just be misspelled.
 fn is_proven_check(state: &FleetState, node: &Node, check: &Operation) -> bool {
-    let has_passed = |one: &Arc<Operation>| {
-        one.has_done(Step::Preflight) && (&one.pool, &one.reason) == (&node.pool, &check.reason)
+    let name = preflight_name(state, node, check);
+    let is_same = |one: &Operation| match state.supports(Feature::TypedReasons) {
+        true => name == Some(&*one.preflight_check),
+        false => one.reason == check.reason,
     };
-    preflight_name(state, node, check) == Some("check-gpus")
-        || state.finished_operations().rev().any(has_passed)
+    let has_passed = |one: &Arc<Operation>| {
+        one.has_done(Step::Preflight) && one.pool == node.pool && is_same(one)
+    };
+    name == Some("check-gpus") || state.finished_operations().rev().any(has_passed)
 }
 
 /// Returns the GPUs with confirmed hardware faults, or all GPUs if such a fault names none.

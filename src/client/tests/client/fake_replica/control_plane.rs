@@ -176,7 +176,7 @@ impl ControlPlaneService for Service {
             let _ = Clock::system().timeout(Duration::from_secs(25), queued).await;
         }
         let commands = self.script.lock().commands.clone();
-        self.answer(PollCommandsResponse { commands })
+        self.answer(PollCommandsResponse { commands, ..PollCommandsResponse::default() })
     }
 
     async fn ack_command(

@@ -1,0 +1,58 @@
+//! Explains what faults and drains have done to a job or a Pod.
+
+use std::collections::BTreeSet;
+
+use navarch_fleet::{Feature, FleetState, LogTime, describe_outcome};
+use navarch_proto::api::{ExplainResponse, JobOutcome, JobRecord};
+use tonic::Status;
+
+use super::{finding, relative_to};
+
+/// The maximum number of records in an explanation.
+const MAX_RECORDS: usize = 100;
+
+pub(super) fn explain(
+    fleet: &FleetState,
+    id: &str,
+    now: LogTime,
+) -> Result<ExplainResponse, Status> {
+    let newest = fleet.job_records().rev().filter(|job| is_named(job, id));
+    let records: Vec<&JobRecord> = newest.take(MAX_RECORDS).collect();
+    let Some(last) = records.first() else {
+        let why = match fleet.supports(Feature::JobRecords) {
+            true => {
+                "Navarch records only the jobs that a fault hit or that it signaled or ended; use \
+                     a Slurm job ID, a Pod's NAMESPACE/NAME, or a process ID"
+            }
+            false => "jobs are recorded from feature level 3 on; see `navarch replica level`",
+        };
+        return Err(Status::not_found(format!("there is no record of job {id:?}: {why}")));
+    };
+    let line = |job: &&JobRecord| {
+        let topic = match job.outcome() {
+            JobOutcome::Hit | JobOutcome::Unspecified => "hit",
+            JobOutcome::Signaled => "signaled",
+            JobOutcome::Evicted => "evicted",
+            JobOutcome::Ended => "ended",
+        };
+        let at = relative_to(job.at.as_ref(), now).unwrap_or_default();
+        finding(topic, format!("{at}: {}", describe_outcome(job)))
+    };
+    let mut findings: Vec<_> = records.iter().rev().map(line).collect();
+    let operations: BTreeSet<_> =
+        records.iter().filter_map(|job| job.operation_id.parse().ok()).collect();
+    findings.extend(operations.into_iter().filter_map(|id| fleet.operation(id)).map(|one| {
+        let (id, cause, node, state) = (one.id, one.cause, &one.node_id, one.state);
+        finding("operation", format!("{id} ({cause}) on node {node}: {state}"))
+    }));
+    Ok(ExplainResponse { summary: describe_outcome(last), findings, ..ExplainResponse::default() })
+}
+
+/// Returns whether `id` names the job with or without its kind, or a Pod without its namespace. The
+/// ID of a job array also names its tasks.
+fn is_named(job: &JobRecord, id: &str) -> bool {
+    let bare = job.id.split_once(' ').map_or("", |(_, bare)| bare);
+    let shorter =
+        bare.split_once('/').map(|(_, name)| name).or(bare.split_once('_').map(|(array, _)| array));
+    !id.is_empty() && (job.id == id || bare == id || shorter == Some(id))
+}

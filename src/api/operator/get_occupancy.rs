@@ -1,0 +1,38 @@
+use std::sync::Arc;
+
+use navarch_fleet::{Node, Occupancy};
+use navarch_proto::api::{GetOccupancyRequest, GetOccupancyResponse, NodeOccupancy};
+use tonic::Status;
+
+use crate::call::{Answer, Call};
+
+/// The maximum number of nodes in one request.
+const MAX_NODES: usize = 10_000;
+
+/// Returns whether nodes have work, as the leader last observed it.
+pub(crate) async fn get_occupancy(
+    call: Call,
+    request: GetOccupancyRequest,
+) -> Result<Answer<GetOccupancyResponse>, Status> {
+    if request.node_ids.len() > MAX_NODES {
+        return Err(Status::invalid_argument(format!(
+            "node_ids has {} entries and the limit is {MAX_NODES}; send several requests",
+            request.node_ids.len()
+        )));
+    }
+    let (view, now) = (call.view().await?, call.now());
+    let of_node = |node: &Arc<Node>| {
+        let seen = call.api.liveness.observe(&view.fleet, node, now);
+        NodeOccupancy {
+            node_id: node.id.to_string(),
+            state: seen.occupancy.name().to_owned(),
+            overdue: node.is_overdue(&seen, now),
+            message: match seen.occupancy {
+                Occupancy::Unknown(why) => why,
+                known => known.work(),
+            },
+        }
+    };
+    let nodes = request.node_ids.iter().filter_map(|id| view.fleet.node(id)).map(of_node).collect();
+    Ok(Answer { message: GetOccupancyResponse { nodes }, index: view.index })
+}

@@ -1,0 +1,40 @@
+//! Lets a test disable one rule about jobs, to show that the test notices. A release build enforces
+//! every rule.
+
+/// A rule on which the promises about jobs depend.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum JobRule {
+    /// Only a recent answer shows that a node is free.
+    Freshness,
+    /// An operation does not inherit a deadline.
+    Ownership,
+    /// A deadline does not count down while its operation may not run.
+    Suspension,
+    /// A wait without a deadline raises an alert.
+    Alert,
+}
+
+#[cfg(debug_assertions)]
+thread_local! {
+    static REMOVED: std::cell::Cell<Option<JobRule>> = const { std::cell::Cell::new(None) };
+}
+
+impl JobRule {
+    /// Runs `test` with this rule disabled on the current thread.
+    #[cfg(debug_assertions)]
+    pub fn while_removed<T>(self, test: impl FnOnce() -> T) -> T {
+        REMOVED.set(Some(self));
+        let result = test();
+        REMOVED.set(None);
+        result
+    }
+
+    /// Returns whether the rule applies, which it always does outside [`Self::while_removed`].
+    pub fn is_enforced(self) -> bool {
+        #[cfg(debug_assertions)]
+        if REMOVED.get() == Some(self) {
+            return false;
+        }
+        true
+    }
+}

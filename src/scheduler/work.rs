@@ -1,0 +1,138 @@
+use std::fmt;
+
+use navarch_proto::api::JobRecord;
+
+/// A Slurm job or Kubernetes Pod that runs on a node.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Work {
+    /// The kind and ID of the work, such as `job 17`.
+    pub id: String,
+    /// The owner of the work. It may be empty.
+    pub user: String,
+    /// The name of the work. It may be empty.
+    pub name: String,
+    /// The latest time at which the work will finish, in milliseconds since the Unix epoch, if
+    /// known.
+    pub ends_by_ms: Option<u64>,
+    /// Identifies the work in calls: Slurm's job number, or a Pod's `namespace/name`.
+    pub handle: String,
+    /// Distinguishes runs with the same ID: Slurm's restart count, or a Pod's UID.
+    pub attempt: String,
+    /// The controller that created the Pod.
+    pub owner: Option<Owner>,
+    /// The number of the node's whole GPUs that the work holds, or 0 if that is not known.
+    pub gpus: u32,
+    /// How long the work may take to exit after it is asked to, in milliseconds.
+    pub grace_ms: u64,
+    /// When the grace period ends, if the scheduler shows that the work has been asked to exit.
+    pub stops_by_ms: Option<u64>,
+    /// When the work last crashed, if it keeps crashing.
+    pub crashed_ms: Option<u64>,
+    /// Whether a [graceful](crate::Eviction::Graceful) eviction moves the work.
+    pub is_movable: bool,
+    /// Whether the work or its node asks not to be disrupted.
+    pub is_protected: bool,
+    /// Whether the work took the place of work that was evicted from the same node. Evicting it
+    /// would only repeat that.
+    pub has_returned: bool,
+    /// The signal with which the work wants to be warned.
+    pub signal: Option<Signal>,
+}
+
+/// A Kubernetes object that creates Pods.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Owner {
+    /// The object's API version, such as `batch/v1`.
+    pub api_version: String,
+    /// The object's kind, such as `Job`.
+    pub kind: String,
+    /// The object's name.
+    pub name: String,
+    /// The object's UID.
+    pub uid: String,
+}
+
+/// A job's request to be warned before its node's drain ends it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Signal {
+    /// The name of the signal, without `SIG`. It is never empty, because Slurm cancels a job if the
+    /// request names no signal.
+    name: &'static str,
+    /// Whether the batch script gets the signal, instead of the job's steps.
+    pub is_for_script: bool,
+    /// How long before the deadline the signal is sent, in milliseconds.
+    pub lead_ms: u64,
+}
+
+impl Signal {
+    const NAMES: [&str; 8] = ["USR1", "USR2", "TERM", "INT", "HUP", "QUIT", "URG", "XCPU"];
+    const DEFAULT_LEAD_SECONDS: u32 = 300;
+
+    /// Finds `navarch:signal=[B:]NAME[@SECONDS]` in a job's comment. The value is written like that
+    /// of `--signal` in sbatch(1).
+    pub fn requested_by(comment: &str) -> Option<Self> {
+        let is_separator = |letter: char| letter.is_whitespace() || ",;\"'".contains(letter);
+        let value =
+            comment.split(is_separator).find_map(|one| one.strip_prefix("navarch:signal="))?;
+        let value = value.to_ascii_uppercase();
+        let (is_for_script, value) =
+            value.strip_prefix("B:").map_or((false, &*value), |rest| (true, rest));
+        let (name, seconds) = match value.split_once('@') {
+            Some((name, seconds)) => (name, seconds.parse().ok()?),
+            None => (value, Self::DEFAULT_LEAD_SECONDS),
+        };
+        let name = name.strip_prefix("SIG").unwrap_or(name);
+        let name = Self::NAMES.into_iter().find(|known| *known == name)?;
+        Some(Self { name, is_for_script, lead_ms: u64::from(seconds) * 1_000 })
+    }
+
+    /// Returns the signal's name, such as `USR2`.
+    pub fn name(self) -> &'static str {
+        self.name
+    }
+}
+
+impl Work {
+    /// Returns the fields that identify the work in the fleet's records.
+    pub fn to_record(&self) -> JobRecord {
+        let Self { id, attempt, user, name, gpus, .. } = self.clone();
+        JobRecord { id, attempt, user, name, gpus, ..JobRecord::default() }
+    }
+}
+
+impl fmt::Display for Work {
+    /// Formats the work like `job 17 (ann, train.sh)`.
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(&self.id)?;
+        match (self.user.as_str(), self.name.as_str()) {
+            ("", "") => Ok(()),
+            ("", one) | (one, "") => write!(formatter, " ({one})"),
+            (user, name) => write!(formatter, " ({user}, {name})"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn job_gets_a_signal_only_if_its_comment_names_a_known_one() {
+        let read = |comment| {
+            Signal::requested_by(comment).map(|one| (one.name(), one.is_for_script, one.lead_ms))
+        };
+        assert_eq!(read("navarch:signal=USR2"), Some(("USR2", false, 300_000)));
+        assert_eq!(read("run 7; navarch:signal=B:SIGusr1@60, x"), Some(("USR1", true, 60_000)));
+        for comment in [
+            "",
+            "signal=USR2",
+            "navarch:signal=",
+            "navarch:signal=B:",
+            "navarch:signal=KILL",
+            "navarch:signal=USR2@soon",
+            "navarch:signal=USR2&flags=x",
+        ] {
+            assert_eq!(read(comment), None, "{comment}");
+        }
+    }
+}

@@ -1,0 +1,124 @@
+//! The last answers of each node's witnesses: its workload system and its agent. They exist only in
+//! the leader's memory, so jobs that start and end write nothing to the log.
+
+use std::{
+    collections::BTreeMap,
+    fmt,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+use navarch_fleet::{
+    AgentTestimony, Cause, FleetState, LogTime, Node, NodeNumber, Observed, Occupancy,
+    SchedulingState, Testimony,
+};
+use navarch_proto::api::GpuProcesses;
+
+use crate::liveness::Liveness;
+
+/// A function that returns what a node's scheduler last said about it.
+type SchedulerQuery = Arc<dyn Fn(&FleetState, &Node, LogTime) -> Testimony + Send + Sync>;
+
+/// The witnesses' answers in the current leader session.
+#[derive(Default)]
+pub struct Witnesses {
+    scheduler: Mutex<Option<SchedulerQuery>>,
+    webhooks: Mutex<BTreeMap<NodeNumber, Testimony>>,
+    agents: Mutex<BTreeMap<NodeNumber, (GpuProcesses, LogTime)>>,
+}
+
+impl Witnesses {
+    /// Sets the source of the schedulers' answers.
+    pub fn set_scheduler(&self, query: SchedulerQuery) {
+        *lock(&self.scheduler) = Some(query);
+    }
+
+    /// Records a webhook's answer.
+    pub fn record_webhook(&self, node: NodeNumber, answer: Testimony) {
+        lock(&self.webhooks).insert(node, answer);
+    }
+
+    /// Drops the webhooks' answers about all nodes except those that `keep` selects.
+    pub fn retain_webhooks(&self, keep: impl Fn(NodeNumber) -> bool) {
+        lock(&self.webhooks).retain(|node, _| keep(*node));
+    }
+
+    /// Records the GPU processes in a heartbeat.
+    pub fn record_processes(&self, node: NodeNumber, processes: GpuProcesses, at: LogTime) {
+        lock(&self.agents).insert(node, (processes, at));
+    }
+
+    pub(crate) fn forget(&self, node: NodeNumber) {
+        lock(&self.agents).remove(&node);
+    }
+
+    pub(crate) fn clear(&self) {
+        lock(&self.webhooks).clear();
+        lock(&self.agents).clear();
+    }
+
+    /// Returns the GPU processes in the node's last heartbeat.
+    pub fn processes(&self, node: NodeNumber) -> Option<(GpuProcesses, LogTime)> {
+        lock(&self.agents).get(&node).cloned()
+    }
+
+    /// Returns the answer of the node's workload system, if it has one.
+    fn of_system(&self, fleet: &FleetState, node: &Node, now: LogTime) -> Option<Testimony> {
+        let unknown = |why: &str| Testimony::new(Occupancy::Unknown(why.to_owned()), now);
+        if fleet.has_scheduler(node) {
+            let query = lock(&self.scheduler).clone();
+            let unpolled = || Testimony {
+                grace_ends: None,
+                ..unknown("the workload scheduler has not been polled yet")
+            };
+            return Some(query.map_or_else(unpolled, |query| query(fleet, node, now)));
+        }
+        // A webhook is asked only during a drain, and a machine that fails its preflight check gets
+        // none, because it has been cordoned since it joined.
+        let is_unasked = node.operation().is_some_and(|one| one.cause == Cause::Preflight)
+            && !matches!(node.administrative, SchedulingState::Draining(_));
+        (fleet.has_workload_system(node) && !is_unasked).then(|| {
+            let answer = lock(&self.webhooks).get(&node.number).cloned();
+            answer.unwrap_or_else(|| unknown("the workload system has not been asked yet"))
+        })
+    }
+}
+
+impl Liveness {
+    /// Returns whether a node has work, according to all of its witnesses.
+    #[doc(hidden)]
+    pub fn observe(&self, fleet: &FleetState, node: &Node, now: LogTime) -> Observed {
+        let agent = AgentTestimony {
+            report: self.witnesses().processes(node.number),
+            utilization: self.last_seen(fleet, node.number).and_then(|seen| seen.utilization),
+            is_silent: self.is_silent(fleet, node, now),
+        };
+        fleet.observe(node, self.witnesses().of_system(fleet, node, now), &agent, now)
+    }
+
+    /// Returns whether a node is likely to be busy, to choose the order of nodes. Its scheduler
+    /// decides, or else the GPU utilization in its last heartbeat, unless the node is silent.
+    #[doc(hidden)]
+    pub fn is_busy(&self, fleet: &FleetState, node: &Node, now_ms: u64) -> Option<bool> {
+        let now = LogTime::from_ms(now_ms);
+        match self.witnesses().of_system(fleet, node, now).map(|one| one.occupancy) {
+            Some(Occupancy::Free) => Some(false),
+            Some(Occupancy::Busy(_)) => Some(true),
+            answer @ (Some(Occupancy::Unknown(_)) | None) => {
+                let is_busy = self.last_seen(fleet, node.number)?.utilization? > 0;
+                // Idle GPUs do not show that a workload system has no job on the node.
+                (!self.is_silent(fleet, node, now) && (is_busy || answer.is_none()))
+                    .then_some(is_busy)
+            }
+        }
+    }
+}
+
+impl fmt::Debug for Witnesses {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str("Witnesses")
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
