@@ -61,7 +61,9 @@ async fn add_node(cluster: &Cluster, name: &str) {
 fn pod(name: &str, owner: &str, gpus: u32) -> Value {
     let limits = if gpus > 0 { json!({ "nvidia.com/gpu": gpus }) } else { json!({}) };
     let container = json!({ "name": "it", "image": "it", "resources": { "limits": limits } });
-    let owner = json!({ "apiVersion": "apps/v1", "kind": owner, "name": "owner", "uid": "1", "controller": true });
+    // A later Pod with the same owner UID would count as an evicted Pod that has returned.
+    let uid = format!("owner-of-{name}");
+    let owner = json!({ "apiVersion": "apps/v1", "kind": owner, "name": "owner", "uid": uid, "controller": true });
     let owners = if owner["kind"] == "" { json!([]) } else { json!([owner]) };
     json!({
         "metadata": { "name": name, "labels": { "app": name }, "ownerReferences": owners },
