@@ -83,7 +83,7 @@ pub(super) fn plan(
         (false, _) if is_acted_on(fleet, node) => {
             ((!is_held).then(|| Call::Hold(node.reason().to_owned())), None)
         }
-        (false, _) if ours => (Some(Call::Release), None),
+        (false, _) if ours => ((!may_be_next_spare(fleet, node)).then_some(Call::Release), None),
         (false, _) => (None, None),
         (true, true) if has_old_reason && drain.is_none_or(|drain| !drain.accepted) => {
             (Some(Call::UpdateReason(node.reason().to_owned())), drain.map(|_| accept(node)))
@@ -115,5 +115,18 @@ fn resumed(fleet: &FleetState, node: &Node, scheduler: &str) -> Kind {
         node_id: node.id.as_str().to_owned(),
         reason: format!("an operator{other} resumed the node in {scheduler}"),
         ..UncordonNode::default()
+    })
+}
+
+/// Returns whether it is still undecided if `node` becomes a spare. Only a serving node becomes one,
+/// and a job could start on it if it were uncordoned before that.
+fn may_be_next_spare(fleet: &FleetState, node: &Node) -> bool {
+    let pool = node.pool.as_ref().and_then(|name| fleet.pool(name.as_str()));
+    pool.filter(|pool| !pool.paused).is_some_and(|pool| {
+        let name = pool.name.as_str();
+        let is_candidate =
+            || fleet.spares_to_reserve(pool) > 0 && fleet.may_become_spare(name)(node);
+        fleet.pool_spec(name).is_some_and(|spec| spec.spares > 0)
+            && (node.unusable().is_some() || is_candidate())
     })
 }
