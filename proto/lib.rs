@@ -6,6 +6,7 @@
 //! | [`fleet`] | the log and snapshots (`navarch.fleet.v1`) |
 //! | [`peer`] | communication between replicas (`navarch.peer.v1`) |
 //! | [`frame`] | gRPC message framing |
+//! | [`lineage`] | which group manages a fleet after a restore |
 //! | [`timestamp`] | conversion between protobuf timestamps and Unix milliseconds |
 
 #![allow(
@@ -20,6 +21,7 @@
 pub mod frame;
 mod gpu_metrics;
 mod instance_types;
+pub mod lineage;
 mod spec;
 pub mod timestamp;
 

@@ -145,6 +145,7 @@ kill_replica() { kill -KILL "$(cat "$1/pid")" && rm "$1/pid"; }
 serves() { navarch --server "https://$net.${1#r}:$port" --timeout 2s breaker list; }
 has_exited() { ! kill -0 "$(cat "$1/pid")" 2>/dev/null; }
 voters() { [ "$(navarch status --output json | grep -c '"voter": true')" -eq "$1" ]; }
+is_unhealthy() { navarch status | grep "$1 is unhealthy" >/dev/null; }
 adopting() { navarch status | grep "^Adopt mode" >/dev/null; }
 healthy_nodes() { [ "$(navarch list --pool training --status active --output name | wc -l)" -ge "$1" ]; }
 lead() { [ "$(navarch status --output name)" = "$1" ] || navarch replica transfer-leader --to "$1" >output 2>&1; }
@@ -241,6 +242,18 @@ a_replicas_disk_is_lost() {
     run_section "$1"
     check_group
 }
+a_replica_is_unhealthy() {
+    lead r2
+    mv r2/var/lib/navarch r2/var/lib/moved
+    await "r2 is reported as unhealthy" is_unhealthy r2
+    run_section "$1"
+    mv r2/var/lib/moved r2/var/lib/navarch
+    check_group
+}
+the_replicas_disagree() {
+    run_section "$1"
+    check_group
+}
 the_majority_is_lost() {
     lead r1
     await "r1 leads" check_written r1
@@ -249,6 +262,18 @@ the_majority_is_lost() {
     run_section "$1"
     check_group
     if adopting; then fail "the fleet is still in adopt mode"; fi
+}
+# The shipped binary has no such entry, so the next write stands in for it. tests/group/recovery.rs plants a real one.
+an_entry_stops_every_replica() {
+    local index
+    index=$(navarch status | sed -n 's/^State.* index \([0-9]*\).*/\1/p')
+    kept=$written
+    write
+    await "r1 has the entry" check_written r1
+    INDEX=$((index + 1)) run_section "$1"
+    written=$kept
+    check_group
+    rm -rf r?/var/lib/navarch.stopped
 }
 back_up() {
     run_section "$1"

@@ -32,6 +32,9 @@ pub struct ReplicaConfig {
     /// Whether this replica bootstraps the Raft group. If no replica sets this flag, the replica
     /// whose name sorts first bootstraps the group.
     pub bootstrap: bool,
+    /// Whether a replica that has lost its data directory is replaced without an operator. Both the
+    /// leader and that replica must set this.
+    pub auto_rejoin: bool,
     /// Timeouts and intervals.
     pub timings: Timings,
     /// Certificate files for mutual TLS. Without them, every address must be a loopback address.
@@ -60,6 +63,7 @@ impl ReplicaConfig {
             public_address: String::new(),
             initial_replicas: Vec::new(),
             bootstrap: false,
+            auto_rejoin: false,
             timings: Timings::default(),
             tls: None,
             storage: StorageKind::Sled,
@@ -188,6 +192,8 @@ pub struct Timings {
     pub peer_call: Duration,
     /// The timeout for a leadership transfer, for example when the leader shuts down.
     pub hand_over: Duration,
+    /// The interval between comparisons of the replicas' states.
+    pub state_check: Duration,
 }
 
 impl Default for Timings {
@@ -200,6 +206,7 @@ impl Default for Timings {
             bootstrap_wait: Duration::from_secs(10),
             peer_call: Duration::from_secs(2),
             hand_over: Duration::from_secs(1),
+            state_check: Duration::from_secs(60),
         }
     }
 }

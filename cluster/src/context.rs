@@ -13,11 +13,14 @@ use tonic::Status;
 
 use crate::{
     config::ReplicaConfig,
+    elections::Elections,
     group::Group,
+    health::Health,
     leadership::Leadership,
     levels::Levels,
     log_store::SyncMeter,
     replica_id::ReplicaId,
+    state_check::StateCheck,
     transport::Channels,
     types::{ReplicaInfo, StoredMembership},
     vitals::AllVitals,
@@ -56,6 +59,9 @@ pub(crate) struct Context {
     pub(crate) levels: Levels,
     /// The disk and certificate health of all replicas.
     pub(crate) vitals: AllVitals,
+    pub(crate) health: Health,
+    pub(crate) elections: Elections,
+    pub(crate) state_check: Arc<StateCheck>,
     /// Counts syncs of this replica's log.
     pub(crate) syncs: Arc<SyncMeter>,
     pub(crate) leadership: watch::Sender<Leadership>,
@@ -114,6 +120,9 @@ pub(crate) struct ContextParts {
 impl Context {
     pub(crate) fn new(parts: ContextParts) -> Self {
         Self {
+            health: Health::open(&parts.config.data_dir),
+            elections: Elections::default(),
+            state_check: Arc::default(),
             config: parts.config,
             store_id: parts.store_id,
             clock: parts.clock,
@@ -172,6 +181,15 @@ impl Context {
     /// leader.
     pub(crate) fn leader_wait_limit(&self) -> Duration {
         self.lease() * LEADER_WAIT_LEASES
+    }
+
+    /// Returns why this replica has withdrawn from Raft, if it has. It then neither votes, nor
+    /// acknowledges entries, nor leads.
+    pub(crate) fn withdrawal(&self) -> Option<&str> {
+        let lost = "its data directory was deleted or moved while it was running; move the \
+            directory back, or run `navarch snapshot save --stale FILE` before you stop and \
+            replace the replica";
+        self.health.diverged.get().or(self.syncs.is_directory_lost().then_some(lost))
     }
 
     pub(crate) fn running(&self) -> Option<&Running> {

@@ -74,7 +74,8 @@ pub(crate) async fn find_group(
             }
             Decision::Refuse(reason) | Decision::Wait(reason) => {
                 if last_logged != reason {
-                    tracing::info!(replica = %context.config.name, "no group yet: {reason}");
+                    let (replica, auto_rejoin) = (&context.config.name, context.config.auto_rejoin);
+                    tracing::info!(%replica, auto_rejoin, "no group yet: {reason}");
                     last_logged = reason;
                 }
             }

@@ -28,7 +28,7 @@ pub(crate) async fn transfer_leadership(
     if to == Some(own_id) {
         return Ok(own_id);
     }
-    let target = choose_target(running, to, context.lease())?;
+    let target = choose_target(context, running, to)?;
     let handing_over = TransferGuard::begin(context);
     let taken_over = async {
         // Leadership is transferred even if the wait for in-flight proposals times out, because
@@ -77,10 +77,15 @@ impl Drop for TransferGuard<'_> {
 }
 
 fn choose_target(
+    context: &Context,
     running: &Running,
     to: Option<ReplicaId>,
-    lease: Duration,
 ) -> Result<ReplicaId, MembershipError> {
+    let (lease, now) = (context.lease(), context.clock.now());
+    let problem = |id: u64| {
+        let reported = context.health.report(id, now).map(|report| report.problem);
+        reported.filter(|problem| !problem.is_empty())
+    };
     let metrics = running.raft.metrics();
     let metrics = metrics.borrow_watched();
     let own_id = running.identity.replica_id;
@@ -101,13 +106,16 @@ fn choose_target(
     match to {
         None => voters
             .filter(|&id| reachable(id))
-            .max_by_key(|&id| matched(id))
+            .max_by_key(|&id| (problem(id).is_none(), matched(id)))
             .map(ReplicaId)
             .ok_or_else(|| bad(own_id, "no other voter is reachable")),
         Some(to) if !voters.any(|id| id == to.0) => {
             Err(bad(to.0, "the target replica is not a voter"))
         }
-        Some(to) if !reachable(to.0) => Err(bad(to.0, "the target replica is unreachable")),
-        Some(to) => Ok(to),
+        Some(to) => match problem(to.0) {
+            Some(problem) => Err(bad(to.0, &format!("the target replica is unhealthy: {problem}"))),
+            None if !reachable(to.0) => Err(bad(to.0, "the target replica is unreachable")),
+            None => Ok(to),
+        },
     }
 }

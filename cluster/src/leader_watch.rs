@@ -25,6 +25,7 @@ pub(crate) async fn watch_leadership(context: Arc<Context>) {
             return context.stop_with(StopReason::Failed(fatal.to_string()));
         }
         let now = current(&context, running);
+        context.elections.observe(now.term, now.leader.is_some());
         if now.leader.is_some() {
             context.leader_known.send_replace(Some(context.clock.now()));
         }
@@ -66,9 +67,10 @@ fn current(context: &Context, running: &Running) -> Leadership {
         && metrics.current_leader == Some(own_id)
         && !*context.handing_over.borrow();
     let age = quorum_age(running).filter(|_| leads);
-    let local = age.is_some_and(|age| age <= context.lease());
-    let just_elected = leads && age.is_none();
-    let cut_off = age.is_some_and(|age| age > context.lease());
+    let cut_off =
+        leads && (context.withdrawal().is_some() || age.is_some_and(|age| age > context.lease()));
+    let local = age.is_some() && !cut_off;
+    let just_elected = leads && age.is_none() && !cut_off;
     // Raft keeps reporting a dead leader until another replica starts an election, so a remote
     // leader is reported only if a message from it arrived within the last lease.
     let reachable = || {

@@ -5,8 +5,9 @@
 //! | `replica`, `replica_parts`, `start`, `raft_start` | the public replica handle and its startup |
 //! | `config`, `replica_error`, `replica_id` | replica configuration, errors and IDs |
 //! | `formation` | bootstrapping a new group |
-//! | `membership`, `removal` | adding, promoting and removing replicas; detecting removal |
-//! | `leadership`, `leader_watch`, `hand_over` | leadership state, monitoring and transfer |
+//! | `membership`, `removal`, `rejoin` | adding, promoting, removing and replacing replicas |
+//! | `leadership`, `leader_watch`, `elections`, `hand_over` | leadership state, elections and transfer |
+//! | `health`, `state_check` | the health of replicas, and the comparison of their states |
 //! | `proposer`, `read_index`, `relay` | writes, linearizable reads, and calls forwarded to the leader |
 //! | `status`, `wall_clock` | group status and the group's wall clock |
 //! | `transport`, `tls` | the peer port and its certificates |
@@ -14,7 +15,7 @@
 //! | `vitals` | disk and certificate health that replicas exchange |
 //! | `context` | state shared by all components of a replica |
 //! | `state_machine` | the interface to the replicated state |
-//! | `export`, `saved_snapshot`, `restore`, `peer_probe` | backup to a file and restore into a new group |
+//! | `export`, `offline_export`, `saved_snapshot`, `restore`, `peer_probe` | backup to a file and restore into a new group |
 //! | `storage`, `log_store`, `snapshot_store`, `directory` | the log, snapshots, and the data directory |
 //! | `types`, `group`, `codec` | openraft's types and handle, and their protobuf encoding |
 //! | `error`, `fatal` | storage errors and fatal fault handling |
@@ -23,12 +24,14 @@ mod codec;
 mod config;
 mod context;
 mod directory;
+mod elections;
 mod error;
 mod export;
 mod fatal;
 mod formation;
 mod group;
 mod hand_over;
+mod health;
 mod leader_watch;
 mod leadership;
 mod levels;
@@ -36,10 +39,12 @@ mod log_growth;
 mod log_store;
 mod membership;
 mod moved_replica;
+mod offline_export;
 mod peer_probe;
 mod proposer;
 mod raft_start;
 mod read_index;
+mod rejoin;
 mod relay;
 mod removal;
 mod replica;
@@ -51,6 +56,7 @@ mod restore;
 mod saved_snapshot;
 mod snapshot_store;
 mod start;
+mod state_check;
 mod state_machine;
 mod status;
 mod storage;
@@ -66,9 +72,11 @@ pub use config::{
 pub use context::StopReason;
 pub use error::StoreError;
 pub use fatal::FatalHook;
+pub use health::ReplicaState;
 pub use leadership::Leadership;
 pub use levels::{Build, LevelHold, ReplicaBuild};
 pub use log_store::{LogSyncs, MemoryDisk};
+pub use offline_export::{OfflineExport, OfflineExportError, export_directory};
 #[allow(deprecated, reason = "released name")]
 pub use peer_probe::Presence;
 pub use peer_probe::{Answering, PeerProbe, probe_peers, probe_peers as who_answers};

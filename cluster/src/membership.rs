@@ -2,7 +2,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use navarch_host::Instant;
 use openraft::{
-    ChangeMembers, Instant as _, Precondition, ReadPolicy,
+    ChangeMembers, Precondition, ReadPolicy,
     async_runtime::watch::WatchReceiver as _,
     errors::{ChangeMembershipError, ClientWriteError, RaftError},
     raft::ClientWriteResponse,
@@ -14,20 +14,19 @@ use crate::{
     context::{Context, GroupIdentity, Running, index_of},
     formation,
     hand_over::transfer_leadership,
+    health::{MAX_MISSING_ENTRIES, ReplicaState},
     levels::decode_build,
     moved_replica::{require_current_log, require_moved},
     proposer::Proposer,
     replica_error::MembershipError,
     replica_id::ReplicaId,
-    transport::send_hello,
+    status::status,
+    transport::send_hello_request,
     types::{ReplicaInfo, StoredMembership, TypeConfig},
 };
 
 /// The lowest ID for an added replica. Lower IDs are reserved for the initial replicas.
 pub(crate) const FIRST_ADDED_ID: u64 = crate::config::MAX_INITIAL_REPLICAS as u64 + 1;
-/// The maximum number of log entries by which a learner may lag and still be promoted. One append
-/// batch closes this gap while the membership change commits.
-const CAUGHT_UP_ENTRIES: u64 = 256;
 /// The interval between checks of a learner's replication progress.
 const PROGRESS_POLL_INTERVAL: Duration = Duration::from_millis(20);
 /// How many leader leases a change of the voters waits for the remaining voters to respond.
@@ -64,15 +63,7 @@ impl Membership {
         let (id, info) = self.candidate(running, name, address).await?;
         let id = match id {
             Some(id) => self.readdress(running, id, &info, deadline).await.map(|()| id)?,
-            None => {
-                // The new replica ID is derived from the log index of the current membership. Every
-                // membership change raises that index, so IDs are never reused.
-                let stored = stored(running);
-                let id = index_of(&stored) + FIRST_ADDED_ID;
-                let change = ChangeMembers::AddNodes([(id, info.clone())].into());
-                self.change(&stored, change, deadline).await?;
-                id
-            }
+            None => self.add_member(&stored(running), &info, deadline).await?,
         };
         let identity =
             GroupIdentity { cluster_id: running.identity.cluster_id.clone(), replica_id: id };
@@ -87,6 +78,19 @@ impl Membership {
             }
         })?;
         Ok(ReplicaId(id))
+    }
+
+    /// Adds a learner to `stored` and returns its ID, which is derived from the log index of that
+    /// membership. Every membership change raises that index, so IDs are never reused.
+    pub(crate) async fn add_member(
+        &self,
+        stored: &StoredMembership,
+        info: &ReplicaInfo,
+        deadline: Instant,
+    ) -> Result<u64, MembershipError> {
+        let id = index_of(stored) + FIRST_ADDED_ID;
+        let change = ChangeMembers::AddNodes([(id, info.clone())].into());
+        self.change(stored, change, deadline).await.map(|()| id)
     }
 
     /// Updates the addresses of member `id`. Every peer call names the store ID of its recipient,
@@ -172,7 +176,7 @@ impl Membership {
         transfer_leadership(&self.context, &self.proposer, to, deadline).await
     }
 
-    fn leading(&self) -> Result<&Running, MembershipError> {
+    pub(crate) fn leading(&self) -> Result<&Running, MembershipError> {
         if self.context.stop.is_cancelled() {
             return Err(MembershipError::Stopping);
         }
@@ -183,7 +187,7 @@ impl Membership {
         }
     }
 
-    async fn turn(
+    pub(crate) async fn turn(
         &self,
         deadline: Instant,
     ) -> Result<tokio::sync::MutexGuard<'_, ()>, MembershipError> {
@@ -212,12 +216,12 @@ impl Membership {
                     .to_owned(),
             ));
         }
-        let hello = send_hello(&self.context, address).await.map_err(|reason| {
-            MembershipError::Unreachable {
-                name: name.to_owned(),
-                address: address.to_owned(),
-                reason,
-            }
+        // The request names no group, so that a replica of another group answers too.
+        let hello = send_hello_request(&self.context, address, Default::default()).await;
+        let hello = hello.map_err(|status| MembershipError::Unreachable {
+            name: name.to_owned(),
+            address: address.to_owned(),
+            reason: crate::tls::describe(&status),
         })?;
         if hello.name != name {
             return Err(refused(format!("the replica at that address is named {:?}", hello.name)));
@@ -271,7 +275,7 @@ impl Membership {
             loop {
                 if let Some(progress) = progress_of(running, id.0) {
                     lag = progress.lag;
-                    if lag <= CAUGHT_UP_ENTRIES && progress.matched >= Some(named_at) {
+                    if lag <= MAX_MISSING_ENTRIES && progress.matched >= Some(named_at) {
                         return Ok(());
                     }
                 }
@@ -285,11 +289,11 @@ impl Membership {
         }
     }
 
-    /// Waits until a majority of `voters` has caught up and has answered a message that was sent
+    /// Waits until a majority of `voters` is live and has answered a message that was sent
     /// after this call began. A change of the voters takes effect before it is committed, so a group
     /// without that majority could not even undo it. etcd makes a similar check:
     /// <https://github.com/etcd-io/etcd/pull/6156>.
-    async fn require_majority(
+    pub(crate) async fn require_majority(
         &self,
         running: &Running,
         voters: &BTreeSet<u64>,
@@ -300,12 +304,12 @@ impl Membership {
         let deadline = deadline.min(began + MAJORITY_WAIT_LEASES * self.context.lease());
         loop {
             let waited = clock.now().since(began);
+            let replicas = status(&self.context).replicas;
             let is_live = |id: u64| {
-                id == running.identity.replica_id
-                    || progress_of(running, id).is_some_and(|progress| {
-                        progress.lag <= CAUGHT_UP_ENTRIES
-                            && progress.last_contact.is_some_and(|ago| ago < waited)
-                    })
+                replicas.iter().any(|one| {
+                    let is_fresh = one.last_contact.is_none_or(|ago| ago < waited);
+                    one.id.0 == id && one.state == ReplicaState::Live && is_fresh
+                })
             };
             let missing: Vec<_> = voters.iter().filter(|id| !is_live(**id)).collect();
             let (voters, live) = (voters.len(), voters.len() - missing.len());
@@ -325,7 +329,7 @@ impl Membership {
 
     /// Applies `change` if the membership still equals `stored`. The change continues if the caller
     /// cancels, because a voter change has two steps and must not stop after the first.
-    async fn change(
+    pub(crate) async fn change(
         &self,
         stored: &StoredMembership,
         change: ChangeMembers<u64, ReplicaInfo>,
@@ -394,7 +398,7 @@ impl Membership {
 }
 
 /// Returns the latest membership, which may be uncommitted.
-fn stored(running: &Running) -> Arc<StoredMembership> {
+pub(crate) fn stored(running: &Running) -> Arc<StoredMembership> {
     let metrics = running.raft.server_metrics();
     metrics.borrow_watched().membership_config.clone()
 }
@@ -414,8 +418,6 @@ async fn await_published(running: &Running, index: u64) {
 struct Progress {
     matched: Option<u64>,
     lag: u64,
-    /// How long ago the leader sent the last message that the replica answered.
-    last_contact: Option<Duration>,
 }
 
 fn progress_of(running: &Running, id: u64) -> Option<Progress> {
@@ -424,8 +426,7 @@ fn progress_of(running: &Running, id: u64) -> Option<Progress> {
     let matched = metrics.replication.as_ref()?.get(&id)?.map(|matched| matched.index);
     let after = |index: Option<u64>| index.map_or(0, |index| index + 1);
     let lag = after(metrics.last_log_index).saturating_sub(after(matched));
-    let answered = metrics.heartbeat.as_ref().and_then(|all| all.get(&id).copied().flatten());
-    Some(Progress { matched, lag, last_contact: answered.map(|at| at.elapsed()) })
+    Some(Progress { matched, lag })
 }
 
 fn is_settled_voter(stored: &StoredMembership, id: u64) -> bool {

@@ -91,7 +91,8 @@ impl Proposer {
         // a proposal increments the count first and checks the flag second.
         let _counted = InFlightGuard::new(&self.in_flight);
         let leadership = *self.context.leadership.borrow();
-        if !leadership.local || *self.context.handing_over.borrow() {
+        let is_leaving = *self.context.handing_over.borrow() || self.context.withdrawal().is_some();
+        if !leadership.local || is_leaving {
             return Err(ProposeError::NotLeader {
                 leader: leadership.leader.filter(|_| !leadership.local),
             });

@@ -10,10 +10,12 @@ use crate::{
     fatal::FatalHook,
     formation::{self, Outcome, Plan, PlanFile},
     group::Group,
+    health::monitor,
     leader_watch::watch_leadership,
-    levels::watch_builds,
     log_store::ENTRIES_KEPT_BEHIND_SNAPSHOT,
     membership::Membership,
+    proposer::Proposer,
+    rejoin::rejoin_replicas,
     removal::watch_removal,
     replica_error::StartError,
     state_machine::{Applier, StateMachine},
@@ -38,6 +40,7 @@ pub(crate) struct GroupStart {
     pub(crate) state_machine: Mutex<Option<Box<dyn StateMachine>>>,
     pub(crate) fatal: FatalHook,
     pub(crate) membership: Arc<Membership>,
+    pub(crate) proposer: Arc<Proposer>,
 }
 
 impl GroupStart {
@@ -182,7 +185,8 @@ impl GroupStart {
             Arc::clone(&self.storage.snapshots),
             Arc::clone(&self.context.raft_tasks),
             self.fatal.clone(),
-        );
+        )
+        .checked_by(Arc::clone(&self.context.state_check));
         let config = raft_config(&self.context.config, identity)
             .validate()
             .map_err(|error| StartError::Config(error.to_string()))?;
@@ -213,7 +217,14 @@ impl GroupStart {
         context.set_running(Running { identity, raft });
         let tasks = &context.raft_tasks;
         tasks.spawn("leadership", watch_leadership(Arc::clone(context)));
-        tasks.spawn("builds", watch_builds(Arc::clone(context)));
+        let (log, proposer) = (self.storage.log.clone(), Arc::clone(&self.proposer));
+        tasks.spawn("health", monitor(Arc::clone(context), log, proposer));
+        if context.config.auto_rejoin {
+            tasks.spawn(
+                "rejoin",
+                rejoin_replicas(Arc::clone(context), Arc::clone(&self.membership)),
+            );
+        }
         tasks.spawn("removal", watch_removal(Arc::clone(context)));
         tasks.spawn("membership", Arc::clone(&self.membership).settle_changes());
     }

@@ -1,8 +1,9 @@
-use std::{io, sync::Arc, time::Duration};
+use std::{io, ops::RangeInclusive, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures::Stream;
 use navarch_host::Instant;
+use navarch_proto::peer;
 use tokio::sync::watch;
 
 use crate::{
@@ -10,6 +11,7 @@ use crate::{
     context::{Context, StopReason},
     error::StoreError,
     export::Exporter,
+    health::own_problem,
     leader_watch::quorum_acknowledged_within,
     leadership::Leadership,
     levels::{LevelHold, ReplicaBuild, hold_level, query_builds},
@@ -26,7 +28,7 @@ use crate::{
     status::{GroupStatus, status},
     tls::TlsError,
     vitals::{PeerReport, Vitals},
-    wall_clock::majority_wall_clock,
+    wall_clock::{majority_wall_clock, median_wall_clock},
 };
 
 /// A shared handle to one replica. Dropping the last clone does not stop the replica; call
@@ -202,6 +204,45 @@ impl Replica {
     /// connections use the new certificates. On error, the previous certificates stay in use.
     pub fn reload_tls(&self) -> Result<bool, TlsError> {
         self.inner.context.channels.reload_tls()
+    }
+
+    /// Returns why this replica is unhealthy, if it is.
+    pub fn problem(&self) -> Option<String> {
+        let status = self.status();
+        let own = status.replicas.into_iter().find(|replica| Some(replica.id) == status.local);
+        let assessed = own.map(|own| own.problem).filter(|problem| !problem.is_empty());
+        assessed.or_else(|| own_problem(&self.inner.context))
+    }
+
+    /// Returns why this replica neither votes, nor acknowledges writes, nor leads, if so.
+    pub fn withdrawal(&self) -> Option<&str> {
+        self.inner.context.withdrawal()
+    }
+
+    /// Returns whether this replica's state has differed from that of a majority.
+    pub fn has_diverged(&self) -> bool {
+        self.inner.context.health.diverged.get().is_some()
+    }
+
+    /// Returns how this replica learned that a restored group has replaced its group, if it did.
+    pub fn superseded(&self) -> Option<&str> {
+        self.inner.context.health.superseded.get()
+    }
+
+    /// Identifies the data of this group, so that a later restore of that data is recognized.
+    pub fn set_lineage(&self, lineage: peer::Lineage) {
+        self.inner.context.health.set_lineage(lineage);
+    }
+
+    /// Returns what [`Replica::set_lineage`] has set.
+    pub fn lineage(&self) -> Option<peer::Lineage> {
+        self.inner.context.health.lineage()
+    }
+
+    /// Returns the median of the voters' wall clocks from the last health checks, in milliseconds
+    /// since the Unix epoch. It is a range if their number is even, and `None` without a majority.
+    pub fn median_wall_clock(&self) -> Option<RangeInclusive<u64>> {
+        median_wall_clock(&self.inner.context)
     }
 
     /// Returns this replica's view of the group.

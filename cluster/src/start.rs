@@ -159,6 +159,7 @@ async fn start_here(
         state_machine: std::sync::Mutex::new(Some(parts.state_machine)),
         fatal: parts.fatal,
         membership: Arc::clone(&services.membership),
+        proposer: Arc::clone(&services.proposer),
     };
     match group_start.run(invited).await {
         Ok(()) => Ok((context, services, started)),

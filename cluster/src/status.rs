@@ -4,6 +4,7 @@ use openraft::{Instant as _, ServerState, async_runtime::watch::WatchReceiver as
 
 use crate::{
     context::{Context, Running},
+    health::{ReplicaState, assess},
     leadership::Leadership,
     levels::{Build, LevelHold},
     log_store::LogSyncs,
@@ -46,6 +47,10 @@ pub struct GroupStatus {
     /// replica last knew of a leader, which may have been itself. `None` on the leader, and if no
     /// leader was ever known.
     pub leader_contact: Option<Duration>,
+    /// How this replica learned that a restored group has replaced its group, if it did.
+    pub superseded: Option<String>,
+    /// Describes a difference between the replicas' states that no majority decides.
+    pub state_mismatch: Option<String>,
     /// All replicas in the latest membership, ordered by ID.
     pub replicas: Vec<ReplicaStatus>,
 }
@@ -81,6 +86,10 @@ pub struct ReplicaStatus {
     /// replica that never responded, it is `None` until the replica counts as unreachable, and then
     /// the time since the election.
     pub last_contact: Option<Duration>,
+    /// The replica's health.
+    pub state: ReplicaState,
+    /// Why the replica is unhealthy or unreachable, or empty if no reason is known.
+    pub problem: String,
 }
 
 /// A replica's Raft role.
@@ -110,10 +119,13 @@ pub(crate) fn status(context: &Context) -> GroupStatus {
         store_id: context.store_id.clone(),
         log_syncs: context.syncs.read(),
         level_hold: context.levels.hold().into(),
+        superseded: context.health.superseded.get().map(str::to_owned),
+        state_mismatch: context.state_check.mismatch(),
         ..GroupStatus::default()
     };
     if let Some(running) = context.running() {
         fill(&mut status, context, running);
+        assess(context, &mut status);
     }
     status
 }
@@ -140,6 +152,11 @@ fn leader_contact(context: &Context, leadership: Leadership) -> Option<Duration>
 fn overdue_since_election(context: &Context, term: u64) -> Option<Duration> {
     let (_, at) = context.elected.borrow().filter(|(elected_in, _)| *elected_in == term)?;
     Some(context.clock.now().since(at)).filter(|since| *since > contact_limit(context))
+}
+
+/// Returns the number of entries up to and including `index`.
+fn after(index: Option<u64>) -> u64 {
+    index.map_or(0, |index| index + 1)
 }
 
 fn fill(status: &mut GroupStatus, context: &Context, running: &Running) {
@@ -173,7 +190,6 @@ fn fill(status: &mut GroupStatus, context: &Context, running: &Running) {
             false => replicated.and_then(|matched| matched.map(|log_id| log_id.index)),
         };
         let last_ack = metrics.heartbeat.as_ref().and_then(|all| all.get(&id).copied().flatten());
-        let after = |index: Option<u64>| index.map_or(0, |index| index + 1);
         status.replicas.push(ReplicaStatus {
             id: ReplicaId(id),
             name: info.name.clone(),
@@ -197,6 +213,8 @@ fn fill(status: &mut GroupStatus, context: &Context, running: &Running) {
                 .map(|last_ack| last_ack.elapsed())
                 .or(overdue)
                 .filter(|_| leads && id != own_id),
+            state: ReplicaState::Unknown,
+            problem: String::new(),
         });
     }
 }

@@ -1,4 +1,4 @@
-use std::time::Duration;
+use std::{ops::RangeInclusive, time::Duration};
 
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use navarch_host::Instant;
@@ -64,6 +64,21 @@ pub(crate) async fn majority_wall_clock(
         }
     }
     lower_median(clocks).ok_or_else(stopping)
+}
+
+/// Returns the lower and the upper median of the wall clocks of the voters that answered the last
+/// health check, if they are a majority.
+pub(crate) fn median_wall_clock(context: &Context) -> Option<RangeInclusive<u64>> {
+    let (own_id, stored) = (context.running()?.identity.replica_id, context.membership()?);
+    let (now_ms, reports) = (context.callers_clock.wall_ms(), context.vitals.reports());
+    let clock_of = |id: u64| match id == own_id {
+        true => Some(now_ms),
+        false => Some(now_ms.saturating_add_signed(reports.get(&id)?.as_ref()?.clock_ahead_ms)),
+    };
+    let mut clocks: Vec<u64> = stored.voter_ids().filter_map(clock_of).collect();
+    clocks.sort_unstable();
+    let count = clocks.len();
+    (2 * count > stored.voter_ids().count()).then(|| clocks[(count - 1) / 2]..=clocks[count / 2])
 }
 
 fn exceeds_max_skew(clocks: &[u64]) -> bool {

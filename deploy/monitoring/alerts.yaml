@@ -110,8 +110,16 @@ groups:
         for: 15m
         labels: {severity: warning}
         annotations:
-          summary: "Voters that are unreachable from the leader or far behind it: {{ $value }}"
+          summary: "Voters that are unreachable, unhealthy or far behind: {{ $value }}"
           runbook_url: docs/pages.md#redundancy
+
+      - alert: StateMismatch
+        expr: navarch_raft_state_mismatch > 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The state of {{ $labels.instance }} differs from that of other replicas
+          runbook_url: docs/runbook.md#the-replicas-disagree
 
       - alert: DiskFills
         expr: navarch_disk_free_bytes / navarch_disk_size_bytes < 0.15

@@ -270,8 +270,23 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: navarch}
             exp_annotations:
-              summary: "Voters that are unreachable from the leader or far behind it: 1"
+              summary: "Voters that are unreachable, unhealthy or far behind: 1"
               runbook_url: docs/pages.md#redundancy
+
+  - name: the state of a replica differs
+    interval: 1m
+    input_series:
+      - {series: 'navarch_raft_state_mismatch{job="navarch",instance="r1"}', values: '0x20'}
+      - {series: 'navarch_raft_state_mismatch{job="navarch",instance="r2"}', values: '0x10 1x9'}
+    alert_rule_test:
+      - {alertname: StateMismatch, eval_time: 10m, exp_alerts: []}
+      - alertname: StateMismatch
+        eval_time: 13m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: navarch, instance: r2}
+            exp_annotations:
+              summary: The state of r2 differs from that of other replicas
+              runbook_url: docs/runbook.md#the-replicas-disagree
 
   # r1 is fine. r2 is nearly full, and takes 80 ms for a write.
   - name: a disk fills, and is slow

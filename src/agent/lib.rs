@@ -59,6 +59,7 @@ mod registration;
 mod renewal;
 mod repair;
 mod repeated_reports;
+mod restores;
 mod rollout;
 mod secret_files;
 mod shared;

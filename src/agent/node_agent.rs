@@ -1,6 +1,6 @@
 use std::{path::PathBuf, sync::Arc, time::Duration};
 
-use futures::future::BoxFuture;
+use futures::{FutureExt as _, future::BoxFuture};
 use navarch_client::Client;
 use navarch_fleet::{GUIDS_LABEL, limits::MAX_LABELS};
 use navarch_host::{Clock, Spawner};
@@ -18,7 +18,7 @@ use super::{
     machine::{self, MachineOptions, Monitor},
     notices,
     outbox::Outbox,
-    registration, renewal,
+    registration, renewal, restores,
     shared::{Parts, Shared},
     state_dir::StateDir,
 };
@@ -117,6 +117,12 @@ impl Agent {
         let history = CommandHistory::open(claim.as_deref().map(StateDir::path))?;
         // Use a child token, so that a terminate command does not cancel the caller's other tasks.
         let stop = stop.child_token();
+        if let Some(claim) = &claim {
+            let task = stop
+                .clone()
+                .run_until_cancelled_owned(restores::remember(&self.client, claim.path()));
+            self.spawner.spawn("restores", task.map(drop));
+        }
         let shared = self.shared(claim, stop)?;
         let serving = async {
             let served = serve(&shared, history).await;

@@ -1,49 +1,16 @@
 //! Computes how many more replicas can fail without losing quorum. The web UI, the CLI and the
 //! metrics all derive this from the `ListReplicas` response.
 
-use std::{fmt, time::Duration};
+use std::{collections::BTreeSet, fmt, time::Duration};
 
+pub use navarch_cluster::ReplicaState;
 use navarch_proto::api::{ListReplicasResponse, ReplicaInfo};
 
 /// How long a replica may be out of contact before it counts as unreachable. Used for responses
 /// from releases up to 0.2.0, which report no replica states.
 const DEFAULT_CONTACT_LIMIT: Duration = Duration::from_secs(2);
-/// A replica may lack this many committed entries and still count as live. Promoting a learner uses
-/// the same threshold.
+/// How many committed entries a live replica of those releases may lack.
 const MAX_MISSING_ENTRIES: u64 = 256;
-
-/// The state of one replica, as `ReplicaInfo.state` names it.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum ReplicaState {
-    /// The replica is the leader, or it responds to the leader and has nearly all committed
-    /// entries.
-    Live,
-    /// The replica responds, but cannot acknowledge a write until it has caught up.
-    Behind,
-    /// The replica has not responded to the leader within the contact limit.
-    Unreachable,
-    /// The state is unknown, because the replica that answered the request is not the leader or was
-    /// just elected.
-    Unknown,
-}
-
-impl ReplicaState {
-    /// Returns a replica's reported state. A state that only a later release knows is read as
-    /// unknown.
-    pub fn of(replica: &ReplicaInfo) -> Self {
-        let known = [Self::Live, Self::Behind, Self::Unreachable];
-        known.into_iter().find(|state| state.as_str() == replica.state).unwrap_or(Self::Unknown)
-    }
-
-    pub(crate) fn as_str(self) -> &'static str {
-        match self {
-            Self::Live => "live",
-            Self::Behind => "behind",
-            Self::Unreachable => "unreachable",
-            Self::Unknown => "unknown",
-        }
-    }
-}
 
 /// Returns whether the reporting replica knows this replica's log position. If not, `applied_index`
 /// and `lag` are placeholders and must not be shown.
@@ -63,9 +30,8 @@ pub fn never_answered(replica: &ReplicaInfo) -> bool {
     ReplicaState::of(replica) == ReplicaState::Unreachable && !has_progress(replica)
 }
 
-/// Fills in the state (live, behind, unreachable or unknown) of each replica for which the response
-/// has none.
-pub(crate) fn set_states(group: &mut ListReplicasResponse, contact_limit: Duration) {
+/// Derives the state of each replica for which the response has none.
+fn set_states(group: &mut ListReplicasResponse, contact_limit: Duration) {
     // A replica's lag is measured from the commit index, so that uncommitted writes do not count.
     let voters = group.replicas.iter().filter(|replica| replica.voter);
     let mut indexes: Vec<u64> = voters.map(|replica| replica.applied_index).collect();
@@ -90,6 +56,18 @@ pub fn with_states(mut group: ListReplicasResponse) -> ListReplicasResponse {
     group
 }
 
+/// Returns a sentence for each known problem of the group's replicas.
+pub fn problems(group: &ListReplicasResponse) -> Vec<String> {
+    let affected = group.replicas.iter().filter(|replica| !replica.problem.is_empty());
+    let of_replicas = affected.map(|one| format!("{} is {}: {}", one.name, one.state, one.problem));
+    let mismatch = Some(group.state_mismatch.clone()).filter(|text| !text.is_empty());
+    let mut all: Vec<_> = of_replicas.chain(mismatch).collect();
+    // During a rejoin, two members have the same name.
+    let mut seen = BTreeSet::new();
+    all.retain(|text| seen.insert(text.clone()));
+    all
+}
+
 /// The group's fault tolerance, derived from the states of the voters.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outlook {
@@ -98,6 +76,8 @@ pub enum Outlook {
     /// The replica that answered the request is or was the leader, and cannot reach a majority of
     /// the voters.
     NoMajority,
+    /// A majority of the voters responds, but too many of them are unhealthy.
+    NoHealthyMajority,
     /// The replica that answered the request knows no leader. It may itself be partitioned from a
     /// working group.
     NoLeader,
@@ -131,9 +111,11 @@ impl<'a> Redundancy<'a> {
         self.is_from_leader().then(|| self.names(ReplicaState::Live).len())
     }
 
-    /// Returns how many voters respond to the leader, including voters that are behind.
+    /// Returns how many voters respond to the leader, including those that are behind or unhealthy.
     pub fn reachable(self) -> Option<usize> {
-        Some(self.live()? + self.names(ReplicaState::Behind).len())
+        let others =
+            [ReplicaState::Behind, ReplicaState::Unhealthy].map(|state| self.names(state).len());
+        Some(self.live()? + others.iter().sum::<usize>())
     }
 
     /// Returns whether every voter is known to be live.
@@ -145,14 +127,24 @@ impl<'a> Redundancy<'a> {
     pub fn is_critical(self) -> bool {
         let outlook = self.outlook();
         !self.is_complete()
-            && matches!(outlook, Outlook::Tolerates(0) | Outlook::NoMajority | Outlook::NoLeader)
+            && matches!(
+                outlook,
+                Outlook::Tolerates(0)
+                    | Outlook::NoMajority
+                    | Outlook::NoHealthyMajority
+                    | Outlook::NoLeader
+            )
     }
 
     pub fn outlook(self) -> Outlook {
         let unreachable = self.names(ReplicaState::Unreachable).len();
+        let unhealthy = self.names(ReplicaState::Unhealthy).len();
         match self.live() {
             _ if unreachable > 0 && self.voters() - unreachable < self.needed() => {
                 Outlook::NoMajority
+            }
+            _ if unhealthy > 0 && self.voters() - unreachable - unhealthy < self.needed() => {
+                Outlook::NoHealthyMajority
             }
             None if self.group.leader_id == 0 => Outlook::NoLeader,
             Some(live) if self.names(ReplicaState::Unknown).is_empty() => {
@@ -197,6 +189,9 @@ impl<'a> Redundancy<'a> {
             Outlook::Tolerates(1) => format!("one {further}{noun} may fail"),
             Outlook::Tolerates(count) => format!("{count} {further}{noun}s may fail"),
             Outlook::NoMajority => format!("{reporter} has no majority, so it accepts no writes"),
+            Outlook::NoHealthyMajority => {
+                "no majority is healthy, so writes are slow or fail".to_owned()
+            }
             Outlook::NoLeader => format!("unknown, because {reporter} knows no leader"),
             Outlook::Unknown => {
                 let clause = self.clause(
@@ -218,6 +213,7 @@ impl fmt::Display for Redundancy<'_> {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         let clauses = [
             self.clause(ReplicaState::Unreachable, "is unreachable", "are unreachable"),
+            self.clause(ReplicaState::Unhealthy, "is unhealthy", "are unhealthy"),
             self.clause(ReplicaState::Behind, "is far behind", "are far behind"),
             Some(self.conclusion()),
         ];
@@ -280,6 +276,19 @@ mod tests {
         for (voters, expected) in table {
             assert_eq!(line(group(voters, &[])), expected, "{voters:?}");
         }
+    }
+
+    #[test]
+    fn unhealthy_voters_do_not_count_toward_failure_tolerance_even_if_they_lead() {
+        let with_unhealthy = |count: usize| {
+            let mut group = group(&[LEADER, UP, UP], &[]);
+            group.replicas[..count].iter_mut().for_each(|one| one.state = "unhealthy".to_owned());
+            line(group)
+        };
+        assert_eq!(with_unhealthy(1), "r1 is unhealthy; no further replica may fail");
+        let expected =
+            "r1 and r2 are unhealthy; no majority is healthy, so writes are slow or fail";
+        assert_eq!(with_unhealthy(2), expected);
     }
 
     #[test]

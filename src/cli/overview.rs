@@ -1,6 +1,6 @@
 use std::collections::{BTreeSet, HashMap};
 
-use navarch_api::redundancy::{Outlook, Redundancy};
+use navarch_api::redundancy::{Outlook, Redundancy, problems};
 use navarch_proto::api::{self, ControllerReport, ReplicaInfo};
 
 use super::{
@@ -47,6 +47,9 @@ impl Overview {
                 "start the replicas that are down; see \"The majority is lost\" in \
                  docs/runbook.md",
             ),
+            Outlook::NoHealthyMajority => {
+                (redundancy.to_string(), "see \"A replica is unhealthy\" in docs/runbook.md")
+            }
             Outlook::NoLeader => (
                 "the responding replica has no known leader, so its writes fail".to_owned(),
                 "query the other replicas, and start those that are down; see \"The majority is \
@@ -104,6 +107,7 @@ impl Overview {
             pairs.push(("Timings", Cell::styled(warning, CellStyle::Warning)));
         }
         for (label, warnings) in [
+            ("Replicas", &problems(&self.group)),
             ("Clocks", &self.group.clock_warnings),
             ("Providers", &fleet.provider_warnings),
             ("Costs", &fleet.cost_warnings),

@@ -11,7 +11,7 @@ use super::{
     failure::{Failure, FailureKind},
     invocation::Invocation,
     level::LevelArguments,
-    output::{Format, Record as _, message_value},
+    output::{Format, Record as _, message, message_value},
     overview::redundancy_line,
 };
 
@@ -63,17 +63,7 @@ pub(crate) struct AddArguments {
 impl ReplicaCommand {
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
         match self {
-            Self::List => {
-                let answer = list(invocation).await?;
-                invocation.printer.list(&answer.replicas, "no replicas")?;
-                // Scripts count the lines of the table on stdout, so the summary goes to stderr.
-                if matches!(invocation.printer.format(), Format::Table | Format::Wide) {
-                    invocation
-                        .printer
-                        .note(&format!("Redundancy: {}", redundancy_line(&answer).text()));
-                }
-                Ok(())
-            }
+            Self::List => show_list(invocation).await,
             Self::Add(arguments) => add(arguments, invocation).await,
             Self::Remove { replica } => remove(&replica, invocation).await,
             Self::Promote { replica } => promote(&replica, invocation).await,
@@ -81,6 +71,29 @@ impl ReplicaCommand {
             Self::Level(arguments) => arguments.run(invocation).await,
         }
     }
+}
+
+/// Prints the replicas. If none serves the call, prints the local view of one, and still fails.
+async fn show_list(invocation: &mut Invocation) -> Result<(), Failure> {
+    let (group, outcome) = match list(invocation).await {
+        Ok(group) => (group, Ok(())),
+        Err(failure) if failure.is_transient() => {
+            let stale = CallOptions { stale: true, ..invocation.call_options() };
+            let Ok(group) = fetch(&invocation.client()?, &stale).await else { return Err(failure) };
+            message("no replica serves calls; showing the local view of one:");
+            (group, Err(failure))
+        }
+        Err(failure) => return Err(failure),
+    };
+    invocation.printer.list(&group.replicas, "no replicas")?;
+    // Scripts count the lines of the table on stdout, so the summary goes to stderr.
+    if matches!(invocation.printer.format(), Format::Table | Format::Wide) {
+        invocation.printer.note(&format!("Redundancy: {}", redundancy_line(&group).text()));
+        for problem in redundancy::problems(&group) {
+            invocation.printer.note(&problem);
+        }
+    }
+    outcome
 }
 
 /// Lists the replicas. The leader is preferred, because only it knows every replica's progress.

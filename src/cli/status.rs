@@ -169,10 +169,19 @@ fn value(overview: &Overview) -> Result<Value, Failure> {
     let redundancy = Redundancy::of(&overview.group);
     let tolerance = match redundancy.outlook() {
         Outlook::Tolerates(count) => Some(count),
-        Outlook::NoMajority | Outlook::NoLeader | Outlook::Unknown => None,
+        Outlook::NoMajority | Outlook::NoHealthyMajority | Outlook::NoLeader | Outlook::Unknown => {
+            None
+        }
     };
     if let (Value::Object(object), Value::Object(mut group)) = (&mut value, group) {
-        for key in ["replicas", "leader_id", "answered_by", "timing_warning", "clock_warnings"] {
+        for key in [
+            "replicas",
+            "leader_id",
+            "answered_by",
+            "timing_warning",
+            "clock_warnings",
+            "state_mismatch",
+        ] {
             object.insert(key.to_owned(), group.remove(key).unwrap_or_default());
         }
         object.insert("leader".to_owned(), json!(overview.leader_name()));

@@ -11,6 +11,7 @@ use super::{
     address::Address,
     call::{Call, Method},
     exchange::{self, Reply},
+    latest_restore::LatestRestore,
     metadata,
     picker::{MAX_REPLICAS, Picker},
     replica::Replica,
@@ -80,6 +81,7 @@ impl Client {
                 balance: options.balance,
             }),
             unreachable_after: options.unreachable_after,
+            latest_restore: LatestRestore::default(),
             endpoints,
         };
         Ok(Self { inner: Arc::new(inner), authorization })
@@ -191,6 +193,19 @@ impl Client {
     /// in flight are not affected.
     pub fn reconnect(&self) {
         self.inner.picker.replicas().iter().for_each(Replica::disconnect);
+    }
+
+    /// Subscribes to the latest restore from a snapshot that a replica has named. Groups from before
+    /// that restore refuse this client.
+    #[doc(hidden)]
+    pub fn restores(&self) -> tokio::sync::watch::Receiver<Option<HeaderValue>> {
+        self.inner.latest_restore.subscribe()
+    }
+
+    /// Records a value that [`Client::restores`] returned in an earlier process.
+    #[doc(hidden)]
+    pub fn remember_restore(&self, value: &[u8]) {
+        self.inner.latest_restore.record(value);
     }
 
     /// Returns the `host:port` of each configured replica, in the configured order.

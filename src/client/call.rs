@@ -138,6 +138,7 @@ impl<'a> Call<'a> {
             let metadata = Metadata {
                 authorization: self.authorization,
                 request_id: self.request_id.as_ref(),
+                restored: self.inner.latest_restore.get(),
                 stale: self.options.stale,
                 timeout: Some(timeout).filter(|_| !self.method.streaming),
                 servers: self.inner.picker.replicas().len(),
@@ -197,6 +198,7 @@ impl<'a> Call<'a> {
             Some(_) | None => {}
         }
         self.inner.picker.replicas()[index].succeeded();
+        self.inner.latest_restore.observe(&reply.headers);
         Ok(reply)
     }
 

@@ -27,6 +27,7 @@ mod connection;
 mod error;
 mod exchange;
 mod incoming;
+mod latest_restore;
 mod metadata;
 mod options;
 mod picker;

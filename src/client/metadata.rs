@@ -36,6 +36,7 @@ pub(super) fn mint_request_id(clock: &Clock) -> String {
 pub(super) struct Metadata<'a> {
     pub(super) authorization: Option<&'a HeaderValue>,
     pub(super) request_id: Option<&'a HeaderValue>,
+    pub(super) restored: Option<HeaderValue>,
     pub(super) stale: bool,
     pub(super) timeout: Option<Duration>,
     /// Number of replicas that the client is configured with.
@@ -64,6 +65,9 @@ pub(super) fn request(address: &Address, path: &'static str, metadata: &Metadata
     }
     if let Some(id) = metadata.request_id {
         headers.insert(REQUEST_ID, unindexed(id.clone()));
+    }
+    if let Some(restored) = &metadata.restored {
+        headers.insert(navarch_proto::lineage::HEADER, restored.clone());
     }
     if metadata.stale {
         headers.insert(CONSISTENCY, HeaderValue::from_static("stale"));

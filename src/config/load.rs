@@ -71,6 +71,8 @@ pub struct ExtraConfig {
     pub access: AccessConfig,
     /// The path in `cluster.join_key`.
     pub join_key: Option<PathBuf>,
+    /// The value of `cluster.auto_rejoin`.
+    pub auto_rejoin: bool,
     /// The contents of the pools' `user_data_file` files, keyed by the path as written. A value is
     /// empty until its file has been read.
     pub files: BTreeMap<String, String>,
@@ -246,6 +248,7 @@ fn read_section(file: &Section<'_>, folder: &Path) -> Parts {
         backup: backup::read(server.as_ref(), folder, &replica.data_dir),
         access: access::read(server.as_ref()),
         join_key: replica::join_key(file, folder),
+        auto_rejoin: replica::auto_rejoin(file),
         user_data_files: pools::user_data_files(file),
         files: BTreeMap::new(),
         secrets: secrets::read(server.as_ref()),

@@ -12,13 +12,14 @@ use super::{
 
 pub(super) const TIMING_KEYS: [&str; 3] = ["heartbeat", "election_min", "election_max"];
 pub(super) const TLS_KEYS: [&str; 3] = ["ca", "cert", "key"];
-pub(super) const KEYS: [&str; 10] = [
+pub(super) const KEYS: [&str; 11] = [
     "replica",
     "data_dir",
     "peer_address",
     "advertise_peer_address",
     "advertise_address",
     "initial_replicas",
+    "auto_rejoin",
     "timings",
     "snapshot_every",
     "tls",
@@ -167,6 +168,11 @@ pub(crate) fn read(
         check(cluster, &config);
     }
     config
+}
+
+/// Reads `cluster.auto_rejoin`.
+pub(crate) fn auto_rejoin(file: &Section<'_>) -> bool {
+    file.section("cluster", &KEYS).and_then(|cluster| cluster.flag("auto_rejoin")).unwrap_or(false)
 }
 
 /// Reads the path in `cluster.join_key`.

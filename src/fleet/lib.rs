@@ -133,7 +133,7 @@ pub use scope::Scope;
 pub use spares::spares_summary;
 pub use spending::dollars;
 pub use state::{FleetState, Session};
-pub use time::LogTime;
+pub use time::{LogTime, Now};
 
 /// The old name of [`ReportedValue`].
 #[deprecated(since = "0.3.0", note = "renamed to `ReportedValue`")]

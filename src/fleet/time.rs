@@ -13,6 +13,31 @@ pub(crate) const DAY_MS: u64 = 86_400_000;
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct LogTime(u64);
 
+/// The current time on two clocks, which differ after the replicas' wall clocks were corrected.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Now {
+    /// The fleet's time, which never steps back. Deadlines use it.
+    pub fleet: LogTime,
+    /// The date and the time of day. Schedules and maintenance windows use it.
+    pub calendar: LogTime,
+}
+
+impl Now {
+    /// Converts a time in milliseconds from the fleet's clock to the calendar. 0 stays 0.
+    pub fn on_calendar(self, fleet_ms: u64) -> u64 {
+        match fleet_ms {
+            0 => 0,
+            ms => ms.saturating_add(self.calendar.0).saturating_sub(self.fleet.0),
+        }
+    }
+}
+
+impl From<LogTime> for Now {
+    fn from(time: LogTime) -> Self {
+        Self { fleet: time, calendar: time }
+    }
+}
+
 impl LogTime {
     /// Creates a time from milliseconds since the Unix epoch, clamped to the year 9999.
     pub fn from_ms(ms: u64) -> Self {

@@ -1,13 +1,15 @@
 //! Converts rollouts to API messages.
 
 use navarch_config::describe_window;
-use navarch_fleet::{FleetState, LogTime, Member, MemberState, Readiness, Rollout, RolloutState};
+use navarch_fleet::{
+    FleetState, LogTime, Member, MemberState, Now, Readiness, Rollout, RolloutState,
+};
 use navarch_proto::api::{RolloutInfo, RolloutNode};
 
 use crate::{count, next::next, nodes};
 
 /// Returns a rollout's API message, without its nodes.
-pub fn info(fleet: &FleetState, rollout: &Rollout, now: LogTime) -> RolloutInfo {
+pub fn info(fleet: &FleetState, rollout: &Rollout, now: Now) -> RolloutInfo {
     let (spec, of) = (&rollout.spec, |state| count(rollout.count(state)));
     RolloutInfo {
         id: rollout.id.to_string(),
@@ -41,7 +43,7 @@ pub fn progress(info: &RolloutInfo) -> (u32, u32) {
     (done, done + info.pending + info.in_progress)
 }
 
-fn message(fleet: &FleetState, rollout: &Rollout, now: LogTime) -> String {
+fn message(fleet: &FleetState, rollout: &Rollout, now: Now) -> String {
     let in_progress = rollout.count(MemberState::InProgress);
     if rollout.state != RolloutState::Running {
         return match (rollout.is_open(), in_progress) {

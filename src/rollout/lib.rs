@@ -19,7 +19,7 @@ mod windows;
 
 pub use drift::drift_changes;
 pub use info::{info, nodes_info, progress};
-use navarch_fleet::{FleetState, LogTime, Node};
+use navarch_fleet::{FleetState, Node, Now};
 use navarch_proto::fleet::proposal::Kind;
 pub use request::{Prepared, RequestError, max_unavailable, prepare};
 pub use windows::window_wait;
@@ -28,13 +28,13 @@ pub use windows::window_wait;
 pub type IsBusy<'a> = &'a dyn Fn(&Node) -> Option<bool>;
 
 /// Returns the proposals that move all rollouts forward now.
-pub fn plan(fleet: &FleetState, now: LogTime, is_busy: IsBusy<'_>) -> Vec<Kind> {
+pub fn plan(fleet: &FleetState, now: Now, is_busy: IsBusy<'_>) -> Vec<Kind> {
     if !fleet.has_operations() {
         return Vec::new();
     }
     // Outdated drift rollouts are canceled first. Otherwise they could skip their remaining nodes
     // and be reported as completed.
-    let of_drift = drift::plan(fleet, now);
+    let of_drift = drift::plan(fleet, now.fleet);
     let rollouts = fleet.rollouts().filter(|rollout| rollout.is_at_work());
     let steps = rollouts.filter_map(|rollout| next::next(fleet, rollout, now, is_busy).ok());
     of_drift.into_iter().chain(steps.map(Kind::AdvanceRollout)).collect()

@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use navarch_fleet::{
-    FleetState, GateRule, LogTime, Member, MemberState, Node, NodeId, PoolName, Readiness, Rollout,
-    RolloutState, Step, limits::MAX_REFRESHED,
+    FleetState, GateRule, LogTime, Member, MemberState, Node, NodeId, Now, PoolName, Readiness,
+    Rollout, RolloutState, Step, limits::MAX_REFRESHED,
 };
 use navarch_proto::fleet::{AdvanceRollout, advance_rollout::Skip};
 use navarch_provider::drift::Drift;
@@ -78,11 +78,11 @@ impl<'a> Queue<'a> {
 pub(crate) fn next(
     fleet: &FleetState,
     rollout: &Rollout,
-    now: LogTime,
+    now: Now,
     is_busy: IsBusy<'_>,
 ) -> Result<AdvanceRollout, String> {
     let advance = AdvanceRollout { rollout_id: rollout.id.0, ..AdvanceRollout::default() };
-    if fleet.has_due_results(rollout, now) {
+    if fleet.has_due_results(rollout, now.fleet) {
         return Ok(advance);
     }
     if !rollout.is_open() {
@@ -113,16 +113,16 @@ pub(crate) fn next(
 fn turns(
     fleet: &FleetState,
     rollout: &Rollout,
-    now: LogTime,
+    now: Now,
     ready: &[&Node],
 ) -> Result<Vec<String>, String> {
-    let (mut gate, mut waits) = (fleet.gate(now), BTreeMap::new());
+    let (mut gate, mut waits) = (fleet.gate(now.fleet), BTreeMap::new());
     let (mut start, mut first_wait) = (Vec::new(), None);
     for node in ready {
         let pool = node.pool.as_ref();
         let wait = waits.entry(pool).or_insert_with(|| {
-            window_wait(fleet, rollout, pool, now)
-                .or_else(|| launch_wait(fleet, rollout, pool?, now))
+            window_wait(fleet, rollout, pool, now.calendar)
+                .or_else(|| launch_wait(fleet, rollout, pool?, now.fleet))
         });
         if let Some(wait) = wait {
             first_wait.get_or_insert_with(|| wait.clone());

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use navarch_fleet::{FleetState, LogTime, Node, NodeId, Rollout, Step, StepResult};
+use navarch_fleet::{FleetState, LogTime, Node, NodeId, Now, Rollout, Step, StepResult};
 use navarch_proto::api::{PlannedNode, RolloutPlan};
 
 use crate::{IsBusy, count, next::Queue, nodes, windows::window_wait};
@@ -13,7 +13,7 @@ const HOUR_MS: f64 = 3_600_000.0;
 pub(crate) fn preview(
     fleet: &FleetState,
     rollout: &Rollout,
-    now: LogTime,
+    Now { fleet: now, calendar }: Now,
     is_busy: IsBusy<'_>,
 ) -> RolloutPlan {
     let queue = Queue::of(fleet, rollout, is_busy);
@@ -25,7 +25,7 @@ pub(crate) fn preview(
     // The canary node is updated alone, before the remaining nodes are updated in batches.
     let rounds = expected.len().min(1) + expected.len().saturating_sub(1).div_ceil(concurrency);
     notes.extend(rollout.pools().filter_map(|pool| {
-        let wait = window_wait(fleet, rollout, pool, now)?;
+        let wait = window_wait(fleet, rollout, pool, calendar)?;
         Some(pool.map_or(wait.clone(), |pool| format!("in pool {pool}, {wait}")))
     }));
     let stopped: BTreeSet<_> = expected

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use navarch_config::{Amount, MAX_WINDOWS, nearest, parse_window};
 use navarch_fleet::{
-    AWAIT_IDLE, FleetState, LogTime, Node, RepairAction, Rollout, RolloutId, Step,
+    AWAIT_IDLE, FleetState, LogTime, Node, Now, RepairAction, Rollout, RolloutId, Step,
     limits::{MAX_ID_BYTES, MAX_REASON_BYTES, MAX_ROLLOUT_NODES},
 };
 use navarch_proto::{
@@ -52,10 +52,10 @@ pub struct Prepared {
 pub fn prepare(
     fleet: &FleetState,
     request: &StartRolloutRequest,
-    now: LogTime,
+    now: Now,
     is_busy: IsBusy<'_>,
 ) -> Result<Prepared, RequestError> {
-    let mut rollout = Rollout::new(RolloutId(0), spec(request)?, Arc::default(), now);
+    let mut rollout = Rollout::new(RolloutId(0), spec(request)?, Arc::default(), now.fleet);
     let (selected, mut excluded) = (select(fleet, request)?, Vec::new());
     if fleet.adoption().is_some() || fleet.superseded().is_some() {
         let reason = "the fleet is in adopt mode; run `navarch snapshot end-adoption` first";
@@ -83,7 +83,7 @@ pub fn prepare(
     let node_ids: Vec<_> = rollout.members().map(|(id, _)| id.to_string()).collect();
     fleet.check_unclaimed(node_ids.iter().map(String::as_str), None).map_err(Impossible)?;
     set_limits(fleet, &mut rollout, &request.max_unavailable, &request.max_surge)?;
-    check_pools(fleet, &rollout, now)?;
+    check_pools(fleet, &rollout, now.calendar)?;
     let plan = RolloutPlan { excluded, ..preview(fleet, &rollout, now, is_busy) };
     Ok(Prepared { proposal: StartRollout { spec: Some(rollout.spec), node_ids }, plan })
 }

@@ -26,7 +26,8 @@ pub struct PoolView {
     pub origins: Origins,
     /// The time from a launch request until the machine is ready, in milliseconds.
     pub provisioning_delay_ms: u64,
-    /// The current time on the replicated clock, in milliseconds since the Unix epoch.
+    /// The current time by the clocks of a majority of the replicas, in milliseconds since the Unix
+    /// epoch.
     pub now_ms: u64,
 }
 

@@ -10,6 +10,7 @@ mod certificates;
 mod connection_limit;
 mod controller_set;
 mod delivery;
+mod event_log;
 mod host;
 mod local_admin;
 mod metrics;
@@ -285,13 +286,14 @@ impl Assembly {
         };
         let leader = Leader::new(parts, Uuid::new_v4().to_string());
         let author = config.replica.name.clone();
-        let seed = seed::seed(store, config.fleet.clone(), author, stopping.clone());
+        let seed = seed::seed(store.clone(), config.fleet.clone(), author, stopping.clone());
         let mut tasks = vec![
             host.spawner.spawn("leader", leader.run(stopping.clone())),
             host.spawner.spawn("command-wake-ups", api.run(stopping.clone())),
             host.spawner.spawn("health-service", keep_health),
             host.spawner.spawn("first-configuration", seed),
             host.spawner.spawn("pool-samples", sampling),
+            host.spawner.spawn("event-log", event_log::log_events(store, stopping.clone())),
         ];
         if config.replica.public_tls.is_some() || config.replica.tls.is_some() {
             let follow =
@@ -348,6 +350,7 @@ pub fn cluster_config(options: &Options) -> navarch_cluster::ReplicaConfig {
     config.advertised.clone_from(&replica.advertise_peer_address);
     config.public_address.clone_from(&replica.advertise_address);
     config.bootstrap = options.bootstrap;
+    config.auto_rejoin = options.plugins.extra.auto_rejoin;
     env!("CARGO_PKG_VERSION").clone_into(&mut config.version);
     config.timings.heartbeat = replica.timings.heartbeat;
     config.timings.election_min = replica.timings.election_min;

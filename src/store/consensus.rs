@@ -1,9 +1,9 @@
-use std::time::Duration;
+use std::{ops::RangeInclusive, time::Duration};
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use navarch_cluster::{
-    Applied, Leadership, LevelHold, MembershipError, ProposeError, ReadError, Replica,
+    Applied, GroupStatus, Leadership, LevelHold, MembershipError, ProposeError, ReadError, Replica,
     ReplicaBuild, ReplicaId,
 };
 use navarch_host::Instant;
@@ -48,6 +48,24 @@ pub trait Consensus: Send + Sync + 'static {
     fn level_hold(&self) -> LevelHold {
         LevelHold::default()
     }
+
+    /// Returns this replica's view of the group, or `None` for a single-process group.
+    #[doc(hidden)]
+    fn group_status(&self) -> Option<GroupStatus> {
+        None
+    }
+
+    /// Returns how this replica learned that a restored group has replaced its group, if it did.
+    #[doc(hidden)]
+    fn superseded(&self) -> Option<&str> {
+        None
+    }
+
+    /// Returns the lower and upper median of the voters' wall clocks, if they are known.
+    #[doc(hidden)]
+    fn median_wall_clock(&self) -> Option<RangeInclusive<u64>> {
+        None
+    }
 }
 
 #[async_trait]
@@ -82,5 +100,17 @@ impl Consensus for Replica {
 
     fn level_hold(&self) -> LevelHold {
         Replica::level_hold(self)
+    }
+
+    fn group_status(&self) -> Option<GroupStatus> {
+        Some(self.status())
+    }
+
+    fn superseded(&self) -> Option<&str> {
+        Replica::superseded(self)
+    }
+
+    fn median_wall_clock(&self) -> Option<RangeInclusive<u64>> {
+        Replica::median_wall_clock(self)
     }
 }

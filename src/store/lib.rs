@@ -7,6 +7,7 @@
 //! | `author` | [`Author`]: a proposal's actor, fencing session and request ID |
 //! | `deprecated` | aliases for names from earlier releases |
 //! | `error` | [`ProposeError`] and [`ReadError`] |
+//! | `group_problems` | the problems of the replica group that raise alerts |
 //! | `level` | [`NextLevel`]: the preconditions for raising the group's feature level |
 //! | `level_controller` | raises the feature level once every replica supports it |
 //! | `local` | [`LocalGroup`]: in-process consensus without Raft |
@@ -25,6 +26,8 @@ pub mod backup;
 mod consensus;
 mod deprecated;
 mod error;
+#[doc(hidden)]
+pub mod group_problems;
 #[doc(hidden)]
 pub mod held_orphans;
 pub mod leader;
@@ -52,7 +55,7 @@ mod witnesses;
 use std::{sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use navarch_fleet::{Feature, FleetState, LogTime};
+use navarch_fleet::{Feature, FleetState, LogTime, Now};
 use navarch_host::{Clock, Instant};
 use navarch_proto::fleet::{Accepted, Envelope, Outcome, Proposal, outcome, proposal};
 use prost::Message as _;
@@ -78,6 +81,9 @@ pub use self::{author::Caller, level_controller::LevelController};
 /// Upper bound on how long a proposal stays valid. A proposal expires at its caller's deadline or
 /// after this long, so that a delayed retry cannot be applied after its idempotency record is gone.
 const MAX_NOT_AFTER: Duration = Duration::from_secs(30);
+
+/// The fleet's time serves as the calendar unless the wall clocks differ from it by this much.
+const MIN_CLOCK_CORRECTION_MS: u64 = 10_000;
 
 /// A proposal that was committed and accepted by the state machine.
 #[derive(Clone, Debug)]
@@ -226,6 +232,31 @@ impl FleetStore {
     /// Returns [`Self::log_time_ms`] as a [`LogTime`].
     pub fn log_time(&self) -> LogTime {
         LogTime::from_ms(self.log_time_ms())
+    }
+
+    /// Returns the fleet's time, and the time on the calendar. The latter follows the clocks of a
+    /// majority of the replicas at once, while the fleet's time approaches them gradually.
+    #[doc(hidden)]
+    pub fn now(&self) -> Now {
+        let fleet_ms = self.log_time_ms();
+        let median = self.consensus.median_wall_clock();
+        let wall_ms = median.map(|median| fleet_ms.clamp(*median.start(), *median.end()));
+        let calendar_ms = wall_ms.filter(|ms| ms.abs_diff(fleet_ms) >= MIN_CLOCK_CORRECTION_MS);
+        Now {
+            fleet: LogTime::from_ms(fleet_ms),
+            calendar: LogTime::from_ms(calendar_ms.unwrap_or(fleet_ms)),
+        }
+    }
+
+    /// Returns an explanation if a restored group has replaced this one, as a machine's label or a
+    /// replica of that group has shown.
+    #[doc(hidden)]
+    pub fn superseded(&self) -> Option<String> {
+        let reported = self
+            .consensus
+            .superseded()
+            .map(|reason| format!("this replica is unhealthy: {reason}"));
+        self.views.borrow().fleet.superseded().or(reported)
     }
 
     /// Returns the underlying consensus layer, which reports leadership and quorum status.

@@ -59,7 +59,8 @@ impl RestoredFleet {
         let begin = BeginAdoption {
             machine_tag: info.group_id,
             snapshot_index: info.last_index,
-            restored_ms: wall_ms,
+            // A clock that is behind must not make this restore look older than the last one.
+            restored_ms: wall_ms.max(state.restored_ms() + 1),
         };
         let envelope = Envelope {
             format: navarch_fleet::ENVELOPE_FORMAT,

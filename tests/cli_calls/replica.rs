@@ -185,6 +185,7 @@ impl ReplicaService for Replica {
         Ok(Response::new(api::ListReplicasResponse {
             timing_warning: String::new(),
             clock_warnings: Vec::new(),
+            state_mismatch: String::new(),
             replicas: vec![replica(1, "leader", None), replica(2, "follower", Some(90))],
             cluster_id: "c".to_owned(),
             leader_id: 1,

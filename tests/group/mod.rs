@@ -29,6 +29,7 @@ mod peers;
 mod pools;
 mod queue;
 mod quiet_fleet;
+mod recovery;
 mod redundancy;
 mod released;
 mod restore;

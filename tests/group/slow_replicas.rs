@@ -24,7 +24,7 @@ pub(super) async fn wait_for_status(turn: &Turn, address: &str, expected: &str) 
 }
 
 #[tokio::test]
-async fn slow_fsyncs_cause_no_failover_and_a_follower_with_a_hung_disk_is_reported_unreachable() {
+async fn slow_fsyncs_cause_no_failover_and_a_follower_with_a_hung_disk_is_reported_unhealthy() {
     let turn = Turn::take().await;
     let shim = match Shim::build().await.unwrap() {
         Ok(shim) => Some(shim),
@@ -55,7 +55,8 @@ async fn slow_fsyncs_cause_no_failover_and_a_follower_with_a_hung_disk_is_report
 
     delay(leader + 1, 100_000);
     write("d").await;
-    wait_for_status(&turn, group.address(leader), "is unreachable").await;
+    wait_for_status(&turn, group.address(leader), "is unhealthy; no further replica may fail")
+        .await;
 }
 
 #[tokio::test]

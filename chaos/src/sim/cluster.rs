@@ -5,6 +5,7 @@ use turmoil::Sim;
 use super::{
     cloud::CloudModel,
     fault::{Fault, FaultKind},
+    partial_faults,
     replica::{Replica, SYNC_TIME},
     trace::Trace,
 };
@@ -51,6 +52,8 @@ enum Action {
     Wall(usize, i64),
     SyncTime(usize, Duration),
     RefuseSyncs(usize, bool),
+    /// Ends the partial faults of all replicas.
+    EndPartialFaults,
     /// Clears all cloud faults and makes the cloud reachable again.
     ClearCloud,
 }
@@ -104,8 +107,8 @@ impl<'a> SimCluster<'a> {
         self.sim.step().map(drop).map_err(|error| error.to_string())
     }
 
-    /// Crashes replicas that hit a fatal error and restarts them with a working disk. Any other
-    /// unexpected stop is a violation.
+    /// Crashes replicas for which a check has requested that, and those that hit a fatal error, which
+    /// restart with a working disk. Any other stop is a violation.
     fn handle_stopped_replicas(&mut self, now: Duration) {
         for index in 0..self.replicas.len() {
             let replica = &self.replicas[index];
@@ -113,6 +116,9 @@ impl<'a> SimCluster<'a> {
                 self.apply(Action::Crash(index));
                 self.apply(Action::RefuseSyncs(index, false));
                 self.plan(now + DOWNTIME, Action::Restart(index));
+            } else if let Some(downtime) = replica.take_crash_request() {
+                self.apply(Action::Crash(index));
+                self.plan(now + downtime, Action::Restart(index));
             } else if let Some(stopped) = replica.take_stopped() {
                 self.violations.push(format!("{} stopped unexpectedly: {stopped}", replica.name));
                 self.plan(now + DOWNTIME, Action::Restart(index));
@@ -170,6 +176,11 @@ impl<'a> SimCluster<'a> {
                 self.plan(fault.until, Action::SyncTime(leader, SYNC_TIME));
                 vec![self.name(leader)]
             }
+            FaultKind::HungDisk
+            | FaultKind::AllDisksSlow
+            | FaultKind::MissingDirectory
+            | FaultKind::InboundBlocked
+            | FaultKind::LargePacketsDropped => self.impair(fault),
             FaultKind::ClockForward | FaultKind::ClockBack | FaultKind::ClockStrobe => {
                 self.shift_clock(fault, leader);
                 vec![self.name(leader)]
@@ -182,16 +193,7 @@ impl<'a> SimCluster<'a> {
             | FaultKind::NeverBoots
             | FaultKind::CloudRefuses
             | FaultKind::ReusedIds
-            | FaultKind::OddListing => {
-                self.cloud_model.set_fault(fault.kind.cloud_fault());
-                if FaultKind::LAUNCH_FAULTS.contains(&fault.kind) {
-                    self.cloud_model.reclaim_some(RECLAIMED_BY_LAUNCH_FAULT);
-                }
-                self.cloud_model.set_request_faults(fault.kind.cloud_faults().to_vec());
-                self.cloud_model.cut_off(leader, fault.kind == FaultKind::CloudOnly);
-                self.plan(fault.until, Action::ClearCloud);
-                vec!["cloud".to_owned(), self.name(leader)]
-            }
+            | FaultKind::OddListing => self.break_cloud(fault, leader),
             FaultKind::IsolateLeader
             | FaultKind::LeaderInMinority
             | FaultKind::Bridge
@@ -202,6 +204,24 @@ impl<'a> SimCluster<'a> {
             | FaultKind::SlowNetwork
             | FaultKind::Flapping => self.cut(fault, leader),
         }
+    }
+
+    fn break_cloud(&mut self, fault: &Fault, leader: usize) -> Vec<String> {
+        self.cloud_model.set_fault(fault.kind.cloud_fault());
+        if FaultKind::LAUNCH_FAULTS.contains(&fault.kind) {
+            self.cloud_model.reclaim_some(RECLAIMED_BY_LAUNCH_FAULT);
+        }
+        self.cloud_model.set_request_faults(fault.kind.cloud_faults().to_vec());
+        self.cloud_model.cut_off(leader, fault.kind == FaultKind::CloudOnly);
+        self.plan(fault.until, Action::ClearCloud);
+        vec!["cloud".to_owned(), self.name(leader)]
+    }
+
+    /// Starts a partial fault on a replica that the fault's start time selects.
+    fn impair(&mut self, fault: &Fault) -> Vec<String> {
+        let victim = usize::try_from(millis_of(fault.from)).unwrap_or(0) % self.replicas.len();
+        self.plan(fault.until, Action::EndPartialFaults);
+        partial_faults::start(fault.kind, &self.replicas, victim)
     }
 
     fn crash(&mut self, victims: &[usize], fault: &Fault) -> Vec<String> {
@@ -322,6 +342,7 @@ impl<'a> SimCluster<'a> {
                 let kind = refuses.then_some(std::io::ErrorKind::Other);
                 self.replicas[index].disk().refuse_syncs(kind);
             }
+            Action::EndPartialFaults => partial_faults::end(&self.replicas),
             Action::ClearCloud => {
                 self.cloud_model.set_request_faults(Vec::new());
                 self.cloud_model.set_fault(None);

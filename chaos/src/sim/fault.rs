@@ -65,11 +65,21 @@ pub enum FaultKind {
     ReusedIds,
     /// Some entries in the cloud's instance lists cannot be parsed.
     OddListing,
+    /// The syncs of any one replica never end.
+    HungDisk,
+    /// The syncs of all replicas take longer than an election timeout.
+    AllDisksSlow,
+    /// The data directory of any one replica disappears while it runs.
+    MissingDirectory,
+    /// Any one replica can call its peers, but they cannot call it.
+    InboundBlocked,
+    /// Large packets to the peer port of any one replica are dropped.
+    LargePacketsDropped,
 }
 
 impl FaultKind {
     /// All kinds of simulated fault.
-    pub const ALL: [Self; 28] = [
+    pub const ALL: [Self; 33] = [
         Self::KillLeader,
         Self::KillFollower,
         Self::KillMajority,
@@ -98,6 +108,21 @@ impl FaultKind {
         Self::CloudRefuses,
         Self::ReusedIds,
         Self::OddListing,
+        Self::HungDisk,
+        Self::AllDisksSlow,
+        Self::MissingDirectory,
+        Self::InboundBlocked,
+        Self::LargePacketsDropped,
+    ];
+
+    /// The faults with which a replica half works. Every seed draws one in addition to its other
+    /// faults, and tries another one alone at the end.
+    pub(super) const PARTIAL_FAULTS: [Self; 5] = [
+        Self::HungDisk,
+        Self::AllDisksSlow,
+        Self::MissingDirectory,
+        Self::InboundBlocked,
+        Self::LargePacketsDropped,
     ];
 
     /// The faults that affect instance launches. For half of all seeds, one of them is drawn in
@@ -124,7 +149,12 @@ impl FaultKind {
             | Self::NodesOnly
             | Self::SlowNetwork
             | Self::Flapping => Subsystem::Network,
-            Self::SlowDisk => Subsystem::Disks,
+            Self::SlowDisk
+            | Self::HungDisk
+            | Self::AllDisksSlow
+            | Self::MissingDirectory
+            | Self::InboundBlocked
+            | Self::LargePacketsDropped => Subsystem::Machines,
             Self::ClockForward | Self::ClockBack | Self::ClockStrobe => Subsystem::Clocks,
             Self::CloudOnly
             | Self::RestlessCloud
@@ -188,7 +218,8 @@ impl fmt::Display for FaultKind {
 pub(super) enum Subsystem {
     Hosts,
     Network,
-    Disks,
+    /// The disks and the firewalls of the replicas.
+    Machines,
     Clocks,
     Cloud,
 }

@@ -16,8 +16,9 @@ use super::{
     churn::Churn,
     cloud::CloudModel,
     network::address_of,
+    partial_faults,
     recovery_phase::RecoveryPhase,
-    replica::{MAXIMA, PORT},
+    replica::{MAXIMA, PORT, Replica},
     revocation::{RevocationCheck, RevocationResults},
     trace::Trace,
 };
@@ -82,6 +83,8 @@ pub(super) struct Judge {
     pub(super) host: Host,
     /// Each replica's name and a client that connects only to it.
     pub(super) replicas: Vec<(String, Client)>,
+    /// The simulated hosts of the replicas.
+    pub(super) hosts: Vec<Replica>,
     pub(super) cloud_model: CloudModel,
     pub(super) rng: SharedRng,
     pub(super) trace: Trace,
@@ -92,13 +95,7 @@ pub(super) struct Judge {
 impl Judge {
     /// Runs the workload until all faults are healed, then checks the invariants.
     pub(super) async fn run(self) -> Result<CheckResults, ChaosError> {
-        let client = self.client()?;
-        until(&self.host, "the first API response from the replica group", FORM_LIMIT, || async {
-            let response = client.call::<ListPools>(api::ListPoolsRequest {}, &options()).await;
-            response.map(drop).map_err(|error| error.to_string())
-        })
-        .await?;
-        self.trace.log(format_args!("the replica group is serving requests"));
+        let client = self.connect().await?;
         let watcher = EventWatcher::start(&self.host, client.clone(), 0);
         let workload = Workload::start(&self.host, &self, WORKLOAD)?;
         let churn = Churn {
@@ -122,6 +119,7 @@ impl Judge {
             self.raise_level(&client)
         })
         .await?;
+        let trial = partial_faults::trial(&self, &client, &workload).await;
         self.host.clock.sleep(LOAD_AFTER_HEALING).await;
         let history = workload.stop().await;
         self.trace.log(format_args!("clients have stopped"));
@@ -137,7 +135,7 @@ impl Judge {
         let counts = history.counts();
         let mut fleet_results = invariants::judge(&FLEET_INVARIANTS, &evidence);
         let seen: RevocationResults = seen.into_inner().unwrap_or_else(PoisonError::into_inner);
-        fleet_results.push(seen.into_record());
+        fleet_results.extend(trial.into_iter().chain([seen.into_record()]));
         let mut violations = checked.beside(&history);
         // The invariants on client calls always have data to check, so an inconclusive result
         // counts as a failure. The fleet invariants may legitimately have nothing to check.
@@ -151,6 +149,18 @@ impl Judge {
             invariants: [checked.invariants, fleet_results].concat(),
             violations,
         })
+    }
+
+    /// Returns a client once the new group serves requests.
+    async fn connect(&self) -> Result<Client, ChaosError> {
+        let client = self.client()?;
+        until(&self.host, "the first API response from the replica group", FORM_LIMIT, || async {
+            let response = client.call::<ListPools>(api::ListPoolsRequest {}, &options()).await;
+            response.map(drop).map_err(|error| error.to_string())
+        })
+        .await?;
+        self.trace.log(format_args!("the replica group is serving requests"));
+        Ok(client)
     }
 
     /// Keeps trying to raise the feature level during faults. The request is rejected until all

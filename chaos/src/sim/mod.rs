@@ -10,6 +10,7 @@
 //! | `replica` | one replica's environment and restarts |
 //! | `network`, `tasks` | adapters from turmoil's network and executor to a replica's host traits |
 //! | `cloud` | a cloud model with faults and an audit log |
+//! | `partial_faults`, `firewall` | replicas that half work, and the checks of availability and redundancy |
 //! | `revocation` | checks that revoked tokens are rejected |
 //! | `churn` | generates work for the controllers |
 //! | `judge`, `recovery_phase` | the workload and checks; the wait for convergence |
@@ -34,9 +35,11 @@ mod cluster;
 mod entropy;
 mod fault;
 mod fault_filter;
+mod firewall;
 mod group_size;
 mod judge;
 mod network;
+mod partial_faults;
 mod plan;
 mod recovery_phase;
 mod regressions;

@@ -3,7 +3,7 @@ use std::{
     io::{self, IoSlice},
     net::{IpAddr, Ipv4Addr, SocketAddr},
     pin::Pin,
-    task::{Context, Poll},
+    task::{Context, Poll, ready},
 };
 
 use futures::future::BoxFuture;
@@ -11,7 +11,10 @@ use navarch_host::{Acceptor, Network, ServerSocket, Stream};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use turmoil::net::{TcpListener, TcpStream};
 
-use super::trace::Trace;
+use super::{
+    firewall::{Firewall, PEER_PORT},
+    trace::Trace,
+};
 
 /// Last octet of the first replica's address. Replicas use loopback addresses, where plaintext is
 /// allowed.
@@ -32,18 +35,26 @@ pub(super) fn replica_host(index: usize) -> String {
 pub(super) struct SimulatedNetwork {
     host: String,
     trace: Trace,
+    firewall: Firewall,
 }
 
 impl SimulatedNetwork {
     pub(super) fn new(host: impl Into<String>, trace: Trace) -> Self {
-        Self { host: host.into(), trace }
+        Self { host: host.into(), trace, firewall: Firewall::default() }
     }
 
-    fn watch(&self, stream: TcpStream) -> Stream {
+    /// Puts the host's peer port behind `firewall`.
+    pub(super) fn behind(self, firewall: Firewall) -> Self {
+        Self { firewall, ..self }
+    }
+
+    fn watch(&self, stream: TcpStream, firewall: Option<Firewall>) -> Stream {
         Stream::Other(Box::new(TracedStream {
             stream,
             host: self.host.clone(),
             trace: self.trace.clone(),
+            firewall,
+            hangs: false,
         }))
     }
 }
@@ -74,7 +85,7 @@ impl Network for SimulatedNetwork {
                 network.host,
                 connected.is_ok()
             ));
-            connected.map(|stream| network.watch(stream))
+            connected.map(|stream| network.watch(stream, None))
         })
     }
 }
@@ -98,7 +109,9 @@ impl Acceptor for SimulatedPort {
     fn accept(&self) -> BoxFuture<'_, io::Result<(Stream, SocketAddr)>> {
         Box::pin(async {
             let (stream, from) = self.listener.accept().await?;
-            Ok((self.network.watch(stream), from))
+            let firewall =
+                (self.address.port() == PEER_PORT).then(|| self.network.firewall.clone());
+            Ok((self.network.watch(stream, firewall), from))
         })
     }
 
@@ -112,6 +125,9 @@ struct TracedStream {
     stream: TcpStream,
     host: String,
     trace: Trace,
+    firewall: Option<Firewall>,
+    /// Whether a packet was dropped. TCP delivers nothing after it.
+    hangs: bool,
 }
 
 impl AsyncRead for TracedStream {
@@ -120,7 +136,16 @@ impl AsyncRead for TracedStream {
         context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_read(context, buffer)
+        loop {
+            let before = buffer.filled().len();
+            ready!(Pin::new(&mut self.stream).poll_read(context, buffer))?;
+            let count = buffer.filled().len() - before;
+            self.hangs |= self.firewall.as_ref().is_some_and(|firewall| firewall.drops(count));
+            if count == 0 || !self.hangs {
+                return Poll::Ready(Ok(()));
+            }
+            buffer.set_filled(before);
+        }
     }
 }
 

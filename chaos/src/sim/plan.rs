@@ -20,6 +20,8 @@ const MAX_FAULTS: usize = 9;
 const UPGRADE_SALT: u64 = 0x0b1d_5eed;
 /// Mixed into the seed so that faults that affect instance launches use a separate random stream.
 const LAUNCH_FAULT_SALT: u64 = 0x0bad_5a1e;
+/// Mixed into the seed so that partial faults use a separate random stream.
+const PARTIAL_FAULT_SALT: u64 = 0x0a1f_0a1f;
 /// Minimum duration of a fault.
 const SHORTEST: Duration = Duration::from_millis(500);
 const LONGEST: Duration = Duration::from_secs(15);
@@ -49,7 +51,9 @@ impl Plan {
         let count = MIN_FAULTS + rng.below(MAX_FAULTS - MIN_FAULTS + 1);
         let mut faults: Vec<Fault> = Vec::new();
         for _ in 0..count {
-            let usual = FaultKind::ALL.len() - FaultKind::LAUNCH_FAULTS.len();
+            let usual = FaultKind::ALL.len()
+                - FaultKind::LAUNCH_FAULTS.len()
+                - FaultKind::PARTIAL_FAULTS.len();
             let kind = FaultKind::ALL[rng.below(usual)];
             let room = length.saturating_sub(FIRST + SHORTEST);
             let from = FIRST + room.mul_f64(rng.share());
@@ -60,10 +64,13 @@ impl Plan {
                 faults.push(fault);
             }
         }
-        let launch_fault = draw_launch_fault(seed, length);
-        faults.extend(
-            launch_fault.filter(|fault| faults.iter().all(|other| are_compatible(other, fault))),
-        );
+        for fault in
+            draw_launch_fault(seed, length).into_iter().chain(draw_partial_fault(seed, length))
+        {
+            if faults.iter().all(|other| are_compatible(other, &fault)) {
+                faults.push(fault);
+            }
+        }
         faults.sort_by_key(|fault| fault.from);
         Self { faults, upgrades: draw_upgrades(seed, length), heals: length }
     }
@@ -86,6 +93,16 @@ fn draw_launch_fault(seed: u64, length: Duration) -> Option<Fault> {
     let room = length.saturating_sub(FIRST + LAUNCH_FAULT_DURATION);
     let from = whole_ms(FIRST + room.mul_f64(rng.share()));
     let until = (from + LAUNCH_FAULT_DURATION).min(length);
+    (from < until).then_some(Fault { kind, from, until })
+}
+
+/// Chooses a fault with which a replica half works. The choice does not change the seed's other
+/// faults.
+fn draw_partial_fault(seed: u64, length: Duration) -> Option<Fault> {
+    let rng = SharedRng::seeded(seed ^ PARTIAL_FAULT_SALT);
+    let kind = FaultKind::PARTIAL_FAULTS[rng.below(FaultKind::PARTIAL_FAULTS.len())];
+    let from = whole_ms(FIRST + length.saturating_sub(FIRST + LONGEST).mul_f64(rng.share()));
+    let until = (from + LONGEST).min(length);
     (from < until).then_some(Fault { kind, from, until })
 }
 

@@ -16,6 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     cloud::{CloudClient, CloudModel, now_ms},
+    firewall::{Firewall, PEER_PORT},
     network::{SimulatedNetwork, address_of, replica_host},
     tasks::OneThread,
     trace::Trace,
@@ -23,7 +24,6 @@ use super::{
 
 /// The port on which simulated replicas serve clients.
 pub(super) const PORT: u16 = 50051;
-const PEER_PORT: u16 = 50052;
 
 /// Number of log entries between snapshots, small enough that every run builds and sends them.
 const SNAPSHOT_EVERY: u64 = 80;
@@ -88,6 +88,9 @@ struct State {
     died: AtomicBool,
     /// The reason why the server stopped unexpectedly, if it did.
     stopped: Mutex<Option<String>>,
+    /// How long a check wants the replica to be down, until the simulation has crashed it.
+    crash_request: Mutex<Option<Duration>>,
+    firewall: Firewall,
     leadership: Mutex<Option<watch::Receiver<Leadership>>>,
 }
 
@@ -163,7 +166,10 @@ impl Replica {
             clock: clock.clone(),
             timers: clock,
             spawner: Arc::new(OneThread),
-            network: Arc::new(SimulatedNetwork::new(&self.name, self.trace.clone())),
+            network: Arc::new(
+                SimulatedNetwork::new(&self.name, self.trace.clone())
+                    .behind(self.firewall().clone()),
+            ),
             storage: StorageKind::Memory(self.disk.clone()),
             limits: Limits {
                 snapshot_every: SNAPSHOT_EVERY,
@@ -195,6 +201,20 @@ impl Replica {
     /// Returns the in-memory disk that holds the replica's log.
     pub(super) fn disk(&self) -> &MemoryDisk {
         &self.disk
+    }
+
+    /// Returns the firewall of the replica's peer port.
+    pub(super) fn firewall(&self) -> &Firewall {
+        &self.state.firewall
+    }
+
+    /// Asks the simulation to crash the replica, and to restart it after `downtime`.
+    pub(super) fn request_crash(&self, downtime: Duration) {
+        *self.state.crash_request.lock().unwrap_or_else(PoisonError::into_inner) = Some(downtime);
+    }
+
+    pub(super) fn take_crash_request(&self) -> Option<Duration> {
+        self.state.crash_request.lock().unwrap_or_else(PoisonError::into_inner).take()
     }
 
     /// Sets the offset of the replica's wall clock, in milliseconds.

@@ -104,7 +104,14 @@ pub fn run_seed(options: &SeedOptions) -> Result<SeedOutcome, ChaosError> {
     let verdict = Arc::new(Mutex::new(None));
     sim.client(
         CLIENTS,
-        clients(cloud_model.clone(), trace.clone(), rng, healing, Arc::clone(&verdict)),
+        clients(
+            replicas.clone(),
+            cloud_model.clone(),
+            trace.clone(),
+            rng,
+            healing,
+            Arc::clone(&verdict),
+        ),
     );
     let mut cluster = SimCluster::new(sim, replicas, cloud_model, trace.clone());
     let simulated = run_to_completion(&mut cluster, &plan, &healed, &verdict)?;
@@ -221,6 +228,7 @@ async fn nodes(cloud_model: CloudModel, trace: Trace) -> turmoil::Result {
 
 /// Runs the host that generates the workload and checks the invariants.
 async fn clients(
+    hosts: Vec<Replica>,
     cloud_model: CloudModel,
     trace: Trace,
     rng: SharedRng,
@@ -234,7 +242,7 @@ async fn clients(
     };
     let client = |index| Ok((replica_host(index), host.client(&[address(index)])?));
     let replicas = (0..REPLICAS).map(client).collect::<Result<_, ChaosError>>()?;
-    let judge = Judge { host: host.clone(), replicas, cloud_model, rng, trace, healed };
+    let judge = Judge { host: host.clone(), replicas, hosts, cloud_model, rng, trace, healed };
     let results = judge.run().await;
     *verdict.lock().unwrap_or_else(PoisonError::into_inner) = Some(results);
     Ok(())

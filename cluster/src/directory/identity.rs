@@ -87,6 +87,13 @@ impl IdentityFile {
     }
 }
 
+/// Reads the identity of `directory` without changing anything.
+pub(crate) fn read_identity(directory: &Path) -> Result<Identity, StoreError> {
+    let path = directory.join("identity");
+    let bytes = fs::read(&path).map_err(StoreError::io("read", &path))?;
+    decode(directory, &path, &bytes).map(|(identity, _)| identity)
+}
+
 fn generate(directory: &Path, path: &Path) -> Result<Identity, StoreError> {
     // A directory with a Raft log but no identity file is damaged. Treating it as new would discard
     // the replica's votes.

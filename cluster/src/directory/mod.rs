@@ -7,12 +7,14 @@
 //! | `log/` | the sled database |
 //! | `mark` | the checkpoint of acknowledged log writes |
 //! | `level-hold` | whether an operator has pinned the group's feature level |
+//! | `diverged`, `superseded` | if present, why the replica must not serve |
 //! | `snapshots/` | snapshot files |
 
 mod files;
 mod identity;
 mod lock;
 mod private;
+mod watched_files;
 
 #[cfg(test)]
 mod directory_test;
@@ -20,6 +22,7 @@ mod directory_test;
 mod identity_fuzz_test;
 
 pub(crate) use files::{create_directory, replace_file, sync_directory};
-pub(crate) use identity::{Expected, IdentityFile};
+pub(crate) use identity::{Expected, IdentityFile, read_identity};
 pub(crate) use lock::DirectoryLock;
-pub(crate) use private::{FILE_MODE, create_file, keep_private};
+pub(crate) use private::{FILE_MODE, create_directories, create_file, keep_private};
+pub(crate) use watched_files::WatchedFiles;

@@ -19,7 +19,7 @@ pub(crate) fn create_file(path: &Path) -> io::Result<File> {
 }
 
 /// Creates a directory and its missing parents with owner-only permissions.
-pub(super) fn create_directories(path: &Path) -> io::Result<()> {
+pub(crate) fn create_directories(path: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(DIRECTORY_MODE).create(path)
 }
 

@@ -110,7 +110,8 @@ fn formed_without_us(
         id => Decision::Refuse(format!(
             "{belongs}, where the name {:?} belongs to replica {id} with a different store (data \
              directory); if that replica's data is lost, run: navarch replica remove {id}, then \
-             navarch replica add {} {}",
+             navarch replica add {} {} --voter; with cluster.auto_rejoin on every replica, the \
+             leader does that by itself",
             own.name, own.name, own.address
         )),
     }

@@ -33,6 +33,13 @@ pub struct ReplicaBuild {
     pub build: Result<Build, String>,
 }
 
+impl Build {
+    /// Returns whether both are the same release with the same feature levels.
+    pub(crate) fn is_same_as(&self, other: &Self) -> bool {
+        self.version == other.version && self.highest_level == other.highest_level
+    }
+}
+
 impl fmt::Display for Build {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(formatter, "build {}", self.version)

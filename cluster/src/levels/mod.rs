@@ -34,7 +34,7 @@ use crate::error::StoreError;
 pub use build::{Build, ReplicaBuild};
 pub(crate) use build::{decode_build, encode_build};
 pub use hold::LevelHold;
-pub(crate) use query::{hold_level, query_builds, watch_builds};
+pub(crate) use query::{hold_level, query_builds};
 
 /// A replica's view of the group's feature level and of each replica's build.
 pub(crate) struct Levels {
@@ -73,9 +73,9 @@ impl Levels {
         self.others.lock().unwrap_or_else(PoisonError::into_inner).get(&id).cloned()
     }
 
-    /// Records the builds that peers reported. Unreachable peers keep their previous entry.
-    fn remember(&self, responses: BTreeMap<u64, Build>) {
-        self.others.lock().unwrap_or_else(PoisonError::into_inner).extend(responses);
+    /// Records the build that a peer reported. It is kept while the peer is unreachable.
+    pub(crate) fn remember(&self, id: u64, build: Build) {
+        self.others.lock().unwrap_or_else(PoisonError::into_inner).insert(id, build);
     }
 
     /// Returns this replica's copy of the operator's setting that pins the feature level.

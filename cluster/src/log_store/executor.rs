@@ -24,6 +24,8 @@ pub(super) enum Command {
     Vote { vote: Vote, done: oneshot::Sender<Result<(), StoreError>> },
     Truncate { after: Option<LogId> },
     Purge { upto: LogId },
+    // Tests the disk while the log is idle.
+    Probe,
     Close { done: Closing },
 }
 
@@ -48,6 +50,7 @@ impl Executor {
     /// returned to the caller, which owns the engine.
     pub(super) fn run(&mut self, commands: &mut Vec<Command>) -> Option<Closing> {
         self.host.syncs.begin(self.host.clock.now());
+        let is_probe = commands.iter().all(|command| matches!(command, Command::Probe));
         let succeeded = self.guarded(|executor| {
             if planted::is(Bug::SkipSync) {
                 executor.storage.sync()?;
@@ -59,10 +62,18 @@ impl Executor {
             let begun = executor.host.clock.now();
             if !planted::is(Bug::SkipSync) {
                 executor.storage.sync()?;
+                if is_probe {
+                    executor.storage.probe()?;
+                }
             }
-            executor.host.syncs.record(executor.host.clock.now().since(begun));
+            if !is_probe {
+                executor.host.syncs.record(executor.host.clock.now().since(begun));
+            }
             Ok(())
         });
+        let has_vote = commands.iter().any(|command| matches!(command, Command::Vote { .. }));
+        self.host.syncs.end(self.host.clock.now(), has_vote);
+        self.host.syncs.set_directory_lost(!self.storage.is_in_place());
         if succeeded {
             self.publish(commands);
         }
@@ -111,7 +122,7 @@ impl Executor {
             Command::Vote { vote, .. } => self.storage.save_vote(*vote),
             Command::Truncate { after } => self.storage.truncate_after(*after),
             Command::Purge { upto } => self.storage.purge(*upto),
-            Command::Close { .. } => Ok(()),
+            Command::Probe | Command::Close { .. } => Ok(()),
         }
     }
 
@@ -152,7 +163,7 @@ fn answer(command: Command, succeeded: bool) -> Option<Closing> {
         // A failure to send the result is ignored, because the caller may have stopped waiting.
         Command::Vote { done, .. } => drop(done.send(outcome)),
         Command::Close { done } => return Some(done),
-        Command::Truncate { .. } | Command::Purge { .. } => {}
+        Command::Truncate { .. } | Command::Purge { .. } | Command::Probe => {}
     }
     None
 }

@@ -27,6 +27,7 @@ pub struct MemoryDisk {
 struct DiskBehavior {
     sync_time: Duration,
     refuses: Option<io::ErrorKind>,
+    is_moved: bool,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -36,7 +37,7 @@ struct Contents {
 }
 
 impl MemoryDisk {
-    /// Sets the duration of each later sync. The default is zero.
+    /// Sets the duration of a sync, including one that is in progress. The default is zero.
     pub fn set_sync_time(&self, sync_time: Duration) {
         self.behavior().sync_time = sync_time;
     }
@@ -44,6 +45,11 @@ impl MemoryDisk {
     /// Makes every later sync fail with the given error kind. `None` clears the fault.
     pub fn refuse_syncs(&self, refuses: Option<io::ErrorKind>) {
         self.behavior().refuses = refuses;
+    }
+
+    /// Sets whether the log's files appear to have been moved away, although writes succeed.
+    pub fn set_moved(&self, is_moved: bool) {
+        self.behavior().is_moved = is_moved;
     }
 
     pub(super) fn sync_time(&self) -> Duration {
@@ -148,6 +154,14 @@ impl LogStorage for MemoryLog {
         }
         contents.state = self.state.clone();
         Ok(())
+    }
+
+    fn probe(&mut self) -> Result<(), StoreError> {
+        Ok(())
+    }
+
+    fn is_in_place(&self) -> bool {
+        !self.disk.behavior().is_moved
     }
 
     fn clean_up(&mut self, _keys_max: usize) -> Result<bool, StoreError> {

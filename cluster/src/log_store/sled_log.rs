@@ -16,6 +16,7 @@ use super::{
     },
 };
 use crate::{
+    directory::WatchedFiles,
     error::StoreError,
     types::{Entry, LeaderId, LogEntryPayload, LogId, Vote},
 };
@@ -34,6 +35,8 @@ pub(crate) struct SledLog {
     pub(super) records: sled::Tree,
     pub(super) marks: sled::Tree,
     pub(super) checkpoint_file: CheckpointFile,
+    /// The files that a restart needs.
+    pub(super) files: WatchedFiles,
     pub(super) sync_call: SyncCall,
     pub(super) record_bytes_max: usize,
     pub(super) compressor: RecordCompressor,
@@ -248,6 +251,15 @@ impl LogStorage for SledLog {
         self.unsynced = false;
         self.checkpoint.durable = self.checkpoint.state.last;
         self.checkpoint_file.write(&self.checkpoint)
+    }
+
+    fn probe(&mut self) -> Result<(), StoreError> {
+        self.checkpoint_file.write(&self.checkpoint)?;
+        self.checkpoint_file.sync()
+    }
+
+    fn is_in_place(&self) -> bool {
+        self.files.are_in_place()
     }
 
     fn clean_up(&mut self, keys_max: usize) -> Result<bool, StoreError> {

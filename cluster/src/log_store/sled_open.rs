@@ -13,7 +13,11 @@ use super::{
     sled_log::{CHECKPOINT_KEY, GroupSpan, SledLog},
     storage::{LogStorage as _, SyncCall, next_index},
 };
-use crate::{directory::create_directory, error::StoreError, types::LogId};
+use crate::{
+    directory::{WatchedFiles, create_directory},
+    error::StoreError,
+    types::LogId,
+};
 
 const RECORDS_TREE: &[u8] = b"records";
 const MARKS_TREE: &[u8] = b"marks";
@@ -331,7 +335,10 @@ impl RecoveryScan {
             StoreError::io("set up record compression for the log in", &self.unverified.directory),
         )?;
         let default_sync: SyncCall = Box::new(move || file.sync_data());
+        let directory = &self.unverified.directory;
+        let files = WatchedFiles::new([directory.join("db"), directory.with_file_name("mark")]);
         let mut log = SledLog {
+            files,
             directory: self.unverified.directory,
             database: engine.database,
             records: self.unverified.records,

@@ -34,6 +34,12 @@ pub(crate) trait LogStorage: Send {
     /// Makes all earlier writes durable.
     fn sync(&mut self) -> Result<(), StoreError>;
 
+    /// Writes and syncs a few bytes without changing the log. Call it only directly after a sync.
+    fn probe(&mut self) -> Result<(), StoreError>;
+
+    /// Returns whether a restart would find the files that are being written.
+    fn is_in_place(&self) -> bool;
+
     /// Deletes up to `keys_max` records of purged entries, or one whole stored group if that has
     /// more records. Returns whether more remain.
     fn clean_up(&mut self, keys_max: usize) -> Result<bool, StoreError>;

@@ -43,6 +43,11 @@ impl LogStore {
         closed.await.unwrap_or(Err(StoreError::Closed))
     }
 
+    /// Starts a test of the disk, whose result appears in the [`SyncMeter`](super::SyncMeter).
+    pub(crate) fn probe(&self) {
+        self.submission.offer(Command::Probe);
+    }
+
     /// Makes entries visible to readers before they are durable, as openraft requires.
     fn accept(&self, entries: &[Entry]) -> Result<(), StoreError> {
         let mut view = self.shared.view();

@@ -33,6 +33,11 @@ impl Submission {
         Ok(())
     }
 
+    /// Queues `command`, unless the queue is full or closed.
+    pub(super) fn offer(&self, command: Command) {
+        let _ = self.queue.try_send(command);
+    }
+
     pub(super) async fn send(&self, command: Command) -> Result<(), StoreError> {
         let sent = self.queue.send(command).await;
         sent.map_err(|_| StoreError::Closed)

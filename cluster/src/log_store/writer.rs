@@ -1,4 +1,4 @@
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 
 use tokio::sync::{
     Semaphore,
@@ -25,6 +25,9 @@ const BATCH_BYTES_MAX: usize = 8 * 1024 * 1024;
 /// The next constant applies while the log is idle.
 const PURGE_KEYS_BUSY_MAX: usize = 16;
 const PURGE_KEYS_IDLE_MAX: usize = 256;
+
+/// How often a slow sync of an in-memory disk checks whether the disk has become faster.
+const SYNC_TIME_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// An opened storage engine and the cache of its newest entries.
 pub(crate) type Opened = (Box<dyn LogStorage>, EntryCache);
@@ -116,14 +119,23 @@ pub(crate) fn start_task(host: StoreHost, disk: MemoryDisk) -> LogStore {
     let (log, cache) = MemoryLog::open(disk.clone());
     let (submission, mut commands, capacity) = Submission::open();
     let shared = Arc::new(Shared::new(log.state(), cache, log.reader(), None));
-    let clock = host.clock.clone();
+    let (clock, syncs) = (host.clock.clone(), Arc::clone(&host.syncs));
     let spawner = Arc::clone(&host.spawner);
     let mut executor = Executor::new(Box::new(log), Arc::clone(&shared), host);
     spawner.spawn("log", async move {
         let mut batch = Vec::new();
         while let Some(first) = commands.recv().await {
             let released = collect_batch(first, &mut commands, &mut batch);
-            clock.sleep(disk.sync_time()).await;
+            let begun = clock.now();
+            syncs.begin(begun);
+            // The sync time can change meanwhile, as when a hung disk recovers.
+            loop {
+                let left = disk.sync_time().saturating_sub(clock.now().since(begun));
+                clock.sleep(left.min(SYNC_TIME_POLL_INTERVAL)).await;
+                if left <= SYNC_TIME_POLL_INTERVAL {
+                    break;
+                }
+            }
             let closing = executor.run(&mut batch);
             capacity.add_permits(released);
             if let Some(done) = closing {

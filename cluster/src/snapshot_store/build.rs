@@ -6,7 +6,9 @@ use std::{
 };
 
 use super::header::Header;
-use crate::{directory::create_file, error::StoreError, state_machine::StateSnapshot};
+use crate::{
+    directory::create_file, error::StoreError, state_machine::StateSnapshot, types::SnapshotMeta,
+};
 
 /// zstd's fastest regular level, because building a snapshot competes with writes for CPU.
 const COMPRESSION_LEVEL: i32 = 1;
@@ -16,11 +18,13 @@ const SYNC_EVERY_BYTES: u64 = 4 * 1024 * 1024;
 const BUFFER_BYTES: usize = 256 * 1024;
 
 /// Writes a snapshot file to `path` and syncs it. The directory entry is not synced.
-pub(super) fn write_snapshot(
+pub(crate) fn write_snapshot(
     path: &Path,
-    mut header: Header,
+    meta: SnapshotMeta,
+    cluster_id: String,
     image: &dyn StateSnapshot,
 ) -> Result<(), StoreError> {
+    let mut header = Header::open(meta, cluster_id, image.feature_level());
     let file = create_file(path).map_err(StoreError::io("create", path))?;
     let head = header.encode();
     let written = write_body(&file, &head, image).map_err(StoreError::io("write", path))?;

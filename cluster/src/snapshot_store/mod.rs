@@ -22,5 +22,6 @@ mod header_fuzz_test;
 #[cfg(test)]
 mod snapshot_test;
 
+pub(crate) use build::write_snapshot;
 pub(crate) use file::{SnapshotFile, begins_as_snapshot};
-pub(crate) use store::SnapshotStore;
+pub(crate) use store::{SnapshotStore, list_snapshots};

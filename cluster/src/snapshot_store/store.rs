@@ -11,7 +11,7 @@ use std::{
 use navarch_host::Spawner;
 use openraft::vote::RaftLeaderId as _;
 
-use super::{build::write_snapshot, file::SnapshotFile, header::Header, receive::SnapshotReceiver};
+use super::{build::write_snapshot, file::SnapshotFile, receive::SnapshotReceiver};
 use crate::{
     directory::{IdentityFile, create_directory},
     error::StoreError,
@@ -99,15 +99,25 @@ impl SnapshotStore {
     ) -> Result<SnapshotFile, StoreError> {
         let path = self.temporary_path();
         let cluster_id = self.identity.get().cluster_id.unwrap_or_default();
-        let header = Header::open(meta, cluster_id, image.feature_level());
-        let written =
-            write_snapshot(&path, header, image).and_then(|()| SnapshotFile::verify(&path, true));
+        let written = write_snapshot(&path, meta, cluster_id, image)
+            .and_then(|()| SnapshotFile::verify(&path, true));
         if written.is_err() {
             // If the incomplete snapshot file cannot be deleted now, it is deleted at the next
             // startup.
             let _ = fs::remove_file(&path);
         }
         written
+    }
+
+    /// Like [`Self::write_temporary`], but also works after the data directory was deleted, when
+    /// the only copy of the state may be in memory.
+    pub(crate) fn write_export(
+        &self,
+        meta: SnapshotMeta,
+        image: &dyn StateSnapshot,
+    ) -> Result<SnapshotFile, StoreError> {
+        create_directory(&self.directory)?;
+        self.write_temporary(meta, image)
     }
 
     /// Starts receiving a snapshot from the leader.
@@ -160,7 +170,7 @@ impl SnapshotStore {
 }
 
 /// Lists all complete snapshots, newest first.
-fn list_snapshots(directory: &Path) -> Result<Vec<(LogId, PathBuf)>, StoreError> {
+pub(crate) fn list_snapshots(directory: &Path) -> Result<Vec<(LogId, PathBuf)>, StoreError> {
     let paths = list(directory)?.into_iter();
     let mut found: Vec<_> = paths.filter_map(|path| Some((parse_name(&path)?, path))).collect();
     found.sort_by_key(|(log_id, _)| Reverse(*log_id));

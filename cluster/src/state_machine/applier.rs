@@ -25,6 +25,7 @@ use crate::{
     fatal::FatalHook,
     log_growth::LogGrowth,
     snapshot_store::{SnapshotFile, SnapshotStore},
+    state_check::StateCheck,
     types::{
         Answer, Entry, LeaderId, LogEntryPayload, LogId, Membership, SnapshotMeta,
         StoredMembership, TypeConfig,
@@ -49,6 +50,7 @@ pub(crate) struct Applier {
     spawner: Arc<dyn Spawner>,
     fatal: FatalHook,
     growth: Arc<LogGrowth>,
+    state_check: Arc<StateCheck>,
 }
 
 impl Applier {
@@ -71,6 +73,22 @@ impl Applier {
             spawner,
             fatal,
             growth: Arc::default(),
+            state_check: Arc::default(),
+        }
+    }
+
+    /// Makes the applier serve the requests of `state_check`.
+    pub(crate) fn checked_by(self, state_check: Arc<StateCheck>) -> Self {
+        Self { state_check, ..self }
+    }
+
+    /// Starts hashing the state, if a hash is requested for the applied index.
+    pub(crate) fn hash_if_requested(&mut self) {
+        let Some(LogId { index, .. }) = self.applied else { return };
+        if self.state_check.take_request(index)
+            && let Ok(image) = self.machine().map(|machine| machine.image())
+        {
+            Arc::clone(&self.state_check).hash(index, image, &*self.spawner);
         }
     }
 
@@ -110,6 +128,7 @@ impl Applier {
             }
         };
         self.applied = Some(log_id);
+        self.hash_if_requested();
         Ok(Answer(answer))
     }
 
@@ -117,18 +136,7 @@ impl Applier {
         self.growth.add(payload.len());
         let highest = self.highest_level;
         let machine = self.machine().map_err(StoreError::into_io)?;
-        let outcome = catch_unwind(AssertUnwindSafe(|| machine.apply(index, payload)));
-        let outcome = outcome.unwrap_or_else(|_| {
-            Err(ApplyFault::new("the state machine panicked while applying the entry"))
-        });
-        let outcome = outcome.and_then(|answer| match machine.feature_level() {
-            level if level > highest => Err(ApplyFault::new(format!(
-                "the group is moving to feature level {level}, but this build supports up to \
-                 {highest}; upgrade this replica"
-            ))),
-            _ => Ok(answer),
-        });
-        outcome.map_err(|fault| {
+        apply_guarded(machine.as_mut(), index, payload, highest).map_err(|fault| {
             let fault = ApplyFault::new(format!("entry {index}: {}", fault.message));
             self.fatal.report(&fault);
             io::Error::other(fault)
@@ -175,7 +183,28 @@ impl Applier {
     }
 }
 
-fn replace_state(
+/// Applies one entry. A panic, or a feature level above `highest`, is a fault.
+pub(crate) fn apply_guarded(
+    machine: &mut dyn StateMachine,
+    index: u64,
+    payload: &[u8],
+    highest: u32,
+) -> Result<Bytes, ApplyFault> {
+    let outcome = catch_unwind(AssertUnwindSafe(|| machine.apply(index, payload)));
+    let answer = outcome.unwrap_or_else(|_| {
+        Err(ApplyFault::new("the state machine panicked while applying the entry"))
+    })?;
+    match machine.feature_level() {
+        level if level > highest => Err(ApplyFault::new(format!(
+            "the group is moving to feature level {level}, but this build supports up to \
+             {highest}; upgrade this replica"
+        ))),
+        _ => Ok(answer),
+    }
+}
+
+/// Loads `snapshot` into `machine`, unless it needs a feature level above `supported`.
+pub(crate) fn replace_state(
     machine: &mut dyn StateMachine,
     snapshot: &SnapshotFile,
     supported: u32,

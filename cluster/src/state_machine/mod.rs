@@ -16,5 +16,5 @@ mod applier_test;
 #[cfg(test)]
 pub(crate) mod test_machine;
 
-pub(crate) use applier::Applier;
+pub(crate) use applier::{Applier, apply_guarded, replace_state};
 pub use contract::{ApplyFault, InstallError, StateMachine, StateSnapshot};

@@ -31,7 +31,7 @@ impl SnapshotJob {
 
     /// Writes the snapshot to a temporary file without adding it to the snapshot store.
     pub(crate) async fn write_temporary(&mut self) -> Result<SnapshotFile, StoreError> {
-        self.write(SnapshotStore::write_temporary).await
+        self.write(SnapshotStore::write_export).await
     }
 
     async fn write(&mut self, write: Write) -> Result<SnapshotFile, StoreError> {

@@ -4,6 +4,7 @@ use tonic::Status;
 use super::channels::Lane;
 use crate::{
     context::{Context, index_of},
+    health::own_report,
     levels::encode_build,
 };
 
@@ -12,19 +13,33 @@ pub(crate) async fn send_hello(
     context: &Context,
     address: &str,
 ) -> Result<peer::HelloResponse, String> {
-    let request = peer::HelloRequest {
+    send_hello_request(context, address, hello_request(context))
+        .await
+        .map_err(|status| crate::tls::describe(&status))
+}
+
+/// Returns a request that identifies this replica.
+pub(crate) fn hello_request(context: &Context) -> peer::HelloRequest {
+    peer::HelloRequest {
         from: Some(context.identity()),
         name: context.config.name.clone(),
         level_hold: Some(context.levels.hold()),
-    };
+        ..peer::HelloRequest::default()
+    }
+}
+
+pub(crate) async fn send_hello_request(
+    context: &Context,
+    address: &str,
+    request: peer::HelloRequest,
+) -> Result<peer::HelloResponse, Status> {
     let call = async {
         let mut client = context.channels.client(address, Lane::Control)?;
         client.hello(request).await
     };
     match context.clock.timeout(context.config.timings.peer_call, call).await {
-        Ok(Ok(response)) => Ok(response.into_inner()),
-        Ok(Err(status)) => Err(crate::tls::describe(&status)),
-        Err(_) => Err("the request timed out".to_owned()),
+        Ok(response) => response.map(tonic::Response::into_inner),
+        Err(_) => Err(Status::deadline_exceeded("the request timed out")),
     }
 }
 
@@ -66,6 +81,9 @@ pub(crate) fn answer_hello(
         level_hold: Some(context.levels.hold()),
         vitals: context.vitals.own().map(Into::into),
         certificate_problems: context.vitals.certificate_problems().clone(),
+        health: context.running().map(|_| own_report(context)),
+        lineage: context.health.lineage(),
+        wants_rejoin: config.auto_rejoin && context.running().is_none(),
         ..peer::HelloResponse::default()
     };
     if let Some(stored) = context.committed_membership() {

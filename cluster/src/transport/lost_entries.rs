@@ -34,5 +34,7 @@ pub(super) fn check(
          outdated; remove the replica and add it again with an empty data directory",
         log_id.index
     );
-    Err(rpc_error(peer, &Status::failed_precondition(message)))
+    let status = Status::failed_precondition(message);
+    context.health.record_raft_error(peer.id, &status);
+    Err(rpc_error(peer, &status))
 }

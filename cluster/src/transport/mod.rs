@@ -27,7 +27,7 @@ mod snapshots;
 mod messages_fuzz_test;
 
 pub(crate) use channels::{Channels, Lane};
-pub(crate) use hello::{answer_hello, send_hello};
+pub(crate) use hello::{answer_hello, hello_request, send_hello, send_hello_request};
 pub(crate) use listener::PeerPort;
 pub(crate) use network::NetworkFactory;
 pub(crate) use service::{JoinDecision, PeerPortService};

@@ -26,6 +26,7 @@ use super::{
 use crate::{
     codec::{CodecError, encode_log_id, encode_vote},
     context::Context,
+    elections::{VOTE_TIMEOUT, may_campaign},
     group::Snapshot,
     snapshot_store::SnapshotFile,
     types::{ReplicaInfo, TypeConfig, Vote},
@@ -104,6 +105,7 @@ impl PeerNetwork {
     }
 
     fn rpc_error(&self, status: &Status) -> RpcError {
+        self.context.health.record_raft_error(self.peer.id, status);
         rpc_error(&self.peer, status)
     }
 
@@ -169,22 +171,25 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
     async fn vote(
         &mut self,
         request: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
         let mut client = self.client(Lane::Urgent)?;
         let call = encode_vote_request(&request, self.envelope());
-        let reply = self.call(option.hard_ttl(), client.vote(call)).await?;
+        let reply = self.call(VOTE_TIMEOUT, client.vote(call)).await?;
         decode_vote_response(&reply).map_err(|error| codec_error(&error))
     }
 
     async fn pre_vote(
         &mut self,
         request: VoteRequest<TypeConfig>,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<VoteResponse<TypeConfig>, RpcError> {
+        if !may_campaign(&self.context) {
+            return Err(Unreachable::from_string("this replica does not campaign now").into());
+        }
         let mut client = self.client(Lane::Urgent)?;
         let call = encode_vote_request(&request, self.envelope());
-        let reply = self.call(option.hard_ttl(), client.pre_vote(call)).await?;
+        let reply = self.call(VOTE_TIMEOUT, client.pre_vote(call)).await?;
         decode_vote_response(&reply).map_err(|error| codec_error(&error))
     }
 

@@ -20,15 +20,13 @@ use super::{
 use crate::{
     codec::{CodecError, decode_log_id},
     context::{Context, GroupIdentity, Running},
+    elections::VOTE_TIMEOUT,
+    health,
     read_index::ReadIndexer,
     relay::{self, RelayHandler},
     replica_error::ReadError,
     types::TypeConfig,
 };
-
-/// While a disk sync has been running for longer than this limit, the replica rejects heartbeats,
-/// so that the leader does not count a replica with a hung disk as live.
-const LONGEST_SYNC: Duration = Duration::from_secs(3);
 
 type Replies<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
@@ -64,6 +62,7 @@ impl PeerPortService {
     /// running Raft state.
     fn admit(&self, envelope: Option<&peer::Envelope>) -> Result<(u64, &Running), Status> {
         let from = self.context.admit(envelope)?;
+        require_participation(&self.context)?;
         let running = self.context.running();
         let running = running.ok_or_else(|| Status::unavailable("this replica is starting"))?;
         Ok((from, running))
@@ -77,9 +76,10 @@ impl PeerPortService {
 
     async fn within<T, E: std::fmt::Display>(
         &self,
+        limit: Duration,
         call: impl Future<Output = Result<T, E>>,
     ) -> Result<T, Status> {
-        match self.context.clock.timeout(self.raft_timeout(), call).await {
+        match self.context.clock.timeout(limit, call).await {
             Ok(Ok(answer)) => Ok(answer),
             Ok(Err(error)) => Err(Status::unavailable(error.to_string())),
             Err(_) => Err(Status::deadline_exceeded("Raft did not respond in time")),
@@ -93,6 +93,7 @@ impl PeerService for PeerPortService {
         &self,
         request: Request<peer::HelloRequest>,
     ) -> Result<Response<peer::HelloResponse>, Status> {
+        health::receive_check(&self.context, request.get_ref());
         answer_hello(&self.context, request.get_ref()).map(Response::new)
     }
 
@@ -130,7 +131,7 @@ impl PeerService for PeerPortService {
         let call = request.into_inner();
         let (_, running) = self.admit(call.envelope.as_ref())?;
         let request = vote_request(&call, running)?;
-        let response = self.within(running.raft.vote(request)).await?;
+        let response = self.within(VOTE_TIMEOUT, running.raft.vote(request)).await?;
         Ok(Response::new(encode_vote_response(&response)))
     }
 
@@ -141,7 +142,7 @@ impl PeerService for PeerPortService {
         let call = request.into_inner();
         let (_, running) = self.admit(call.envelope.as_ref())?;
         let request = vote_request(&call, running)?;
-        let response = self.within(running.raft.pre_vote(request)).await?;
+        let response = self.within(VOTE_TIMEOUT, running.raft.pre_vote(request)).await?;
         Ok(Response::new(encode_vote_response(&response)))
     }
 
@@ -152,12 +153,9 @@ impl PeerService for PeerPortService {
         let call = request.into_inner();
         let (_, running) = self.admit(call.envelope.as_ref())?;
         let request = decode_append(call).map_err(malformed)?;
-        let result = self.within(running.raft.append_entries(request)).await?;
+        let result = self.within(self.raft_timeout(), running.raft.append_entries(request)).await?;
         if !matches!(result, Err(AppendError::HigherVote(_))) {
             self.context.record_leader_contact();
-        }
-        if result.is_ok() && self.context.syncs.current(self.context.clock.now()) > LONGEST_SYNC {
-            return Err(Status::unavailable("this replica's disk does not respond"));
         }
         Ok(Response::new(encode_append_result(result)))
     }
@@ -188,6 +186,7 @@ impl PeerService for PeerPortService {
         let context = Arc::clone(&self.context);
         let replies = results.map(move |result| match result {
             Ok(result) => {
+                require_participation(&context)?;
                 if !matches!(result, Err(AppendError::HigherVote(_))) {
                     context.record_leader_contact();
                 }
@@ -209,7 +208,8 @@ impl PeerService for PeerPortService {
         let last_log_id = call.last_log_id.as_ref().map(decode_log_id);
         let request =
             TransferLeaderRequest::<TypeConfig>::new(from, call.to_replica_id, last_log_id);
-        let answer = self.within(running.raft.handle_transfer_leader(request)).await?;
+        let answer =
+            self.within(self.raft_timeout(), running.raft.handle_transfer_leader(request)).await?;
         let refusal = answer.err().map(|refusal| refusal.to_string());
         Ok(Response::new(peer::TransferLeaderReply { refusal: refusal.unwrap_or_default() }))
     }
@@ -260,6 +260,11 @@ impl PeerService for PeerPortService {
         let replies = replies.take_until(stop.cancelled_owned());
         Ok(Response::new(Box::pin(replies)))
     }
+}
+
+/// Fails if this replica has withdrawn from Raft, so that it neither votes nor acknowledges.
+fn require_participation(context: &Context) -> Result<(), Status> {
+    context.withdrawal().map_or(Ok(()), |reason| Err(Status::unavailable(reason)))
 }
 
 async fn first<T>(messages: &mut Streaming<T>) -> Result<T, Status> {

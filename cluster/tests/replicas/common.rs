@@ -25,7 +25,8 @@ use navarch_host::{Clock, Instant, Network, Spawner, SystemNetwork, TaskHandle};
 use tempfile::TempDir;
 use tokio::runtime::{Builder, Runtime};
 
-/// A state machine that stores every payload and responds with the number stored.
+/// A state machine that stores every payload and responds with the number stored. The payload
+/// `panic` makes it panic.
 #[derive(Default)]
 pub struct PayloadLog {
     entries: Arc<Mutex<Vec<Vec<u8>>>>,
@@ -33,6 +34,7 @@ pub struct PayloadLog {
 
 impl StateMachine for PayloadLog {
     fn apply(&mut self, _index: u64, payload: &[u8]) -> Result<Bytes, ApplyFault> {
+        assert_ne!(payload, b"panic");
         let mut entries = self.entries.lock().unwrap();
         entries.push(payload.to_vec());
         Ok(Bytes::from(entries.len().to_string()))

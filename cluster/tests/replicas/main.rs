@@ -2,10 +2,13 @@
 //! links all of Raft.
 
 mod common;
+mod firewall;
 mod formation;
 mod group;
 mod hand_over;
+mod health;
 mod identity;
 mod kills;
 mod membership;
+mod recovery;
 mod restore;

@@ -4,10 +4,7 @@ use navarch_cluster::{ReplicaId, ReplicaStatus};
 use navarch_proto::api::{ListReplicasRequest, ListReplicasResponse, ReplicaInfo};
 use tonic::Status;
 
-use crate::{
-    call::{Answer, Api, Call},
-    redundancy,
-};
+use crate::call::{Answer, Api, Call};
 
 /// Lists the group's replicas as seen by this replica. Only the leader knows their replication
 /// progress.
@@ -16,7 +13,13 @@ pub(crate) async fn list_replicas(
     _: ListReplicasRequest,
 ) -> Result<Answer<ListReplicasResponse>, Status> {
     call.require_member()?;
-    Ok(Answer { message: call.api.replica_list(), index: call.api.store.view().index })
+    let message = call.api.replica_list();
+    if message.replicas.is_empty() && !message.cluster_id.is_empty() {
+        return Err(Status::unavailable(
+            "this replica is joining, and does not know its group yet",
+        ));
+    }
+    Ok(Answer { message, index: call.api.store.view().index })
 }
 
 impl Api {
@@ -26,16 +29,15 @@ impl Api {
         let info = |one: &ReplicaStatus| info(one, status.term, self.replica().round_trip(one.id));
         let replicas: Vec<_> = status.replicas.iter().map(info).collect();
         let warning = timing_warning(&status.name, &replicas, self.replica().heartbeat_interval());
-        let mut group = ListReplicasResponse {
+        ListReplicasResponse {
             replicas,
             clock_warnings: super::clocks::warnings(self, &status),
             timing_warning: warning.unwrap_or_default(),
             cluster_id: status.cluster_id.unwrap_or_default(),
             leader_id: status.leader.map_or(0, |id| id.0),
             answered_by: status.local.map_or(0, |id| id.0),
-        };
-        redundancy::set_states(&mut group, self.replica().contact_limit());
-        group
+            state_mismatch: status.state_mismatch.unwrap_or_default(),
+        }
     }
 }
 
@@ -78,7 +80,8 @@ fn info(replica: &ReplicaStatus, term: u64, round_trip: Option<Duration>) -> Rep
         disk_free_bytes: vitals.disk_free_bytes,
         disk_size_bytes: vitals.disk_size_bytes,
         certificate_ends: vitals.certificate_ends,
-        state: String::new(),
+        state: replica.state.as_str().to_owned(),
+        problem: replica.problem.clone(),
         round_trip_us: round_trip.and_then(|took| took.as_micros().try_into().ok()),
     }
 }

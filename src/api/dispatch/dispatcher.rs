@@ -19,6 +19,7 @@ use tonic::{Code, Status, body::Body, service::Routes};
 use tower::{Service, ServiceExt as _};
 
 use super::{
+    eligibility::require_eligible,
     forward_to_leader::forward_to_leader,
     frame::{self, APPLIED_INDEX},
     grpc_timeout::parse_timeout,
@@ -223,6 +224,9 @@ impl Inner {
         if let Some(leader) = self.hint.get(self.api.replica()) {
             headers.insert(LEADER, leader);
         }
+        if let Some(restored) = self.api.dispatch.restored.get() {
+            headers.insert(navarch_proto::lineage::HEADER, restored.clone());
+        }
         response
     }
 }
@@ -244,7 +248,8 @@ impl Service<Request<axum::body::Body>> for Dispatcher {
             return response.map_ok(move |response| inner.finish(Ok(response))).boxed();
         };
         let (Parts { uri, headers, .. }, body) = request.into_parts();
-        match inner.with_deadline(context, &headers) {
+        let eligible = require_eligible(&inner.api, &route, context.consistency, &headers);
+        match eligible.and_then(|()| inner.with_deadline(context, &headers)) {
             Ok(context) => {
                 let started =
                     Arc::clone(&inner).start(route, uri, Body::new(body), context).boxed();

@@ -3,6 +3,7 @@
 
 pub(crate) mod deliveries;
 pub(crate) mod dispatcher;
+pub(crate) mod eligibility;
 pub(crate) mod forward_to_leader;
 pub(crate) mod frame;
 pub(crate) mod grpc_timeout;

@@ -67,6 +67,10 @@ impl RelayedCalls {
         if !leads(api, timeout).await {
             return no_effect("this replica is not the leader");
         }
+        // The forwarding replica may not know this yet.
+        if let Some(reason) = api.store.superseded() {
+            return no_effect(&reason);
+        }
         let checked = principal(api, &call).and_then(|principal| {
             if !route.admits(&principal) {
                 return Err(Status::permission_denied(format!(

@@ -1,8 +1,8 @@
 use std::sync::Arc;
 
 use super::{
-    deliveries::DeliveryRecorder, registration_limiter::RegistrationLimiter, waiters::Waiters,
-    watchers::Watchers,
+    deliveries::DeliveryRecorder, eligibility::RestoredHeader,
+    registration_limiter::RegistrationLimiter, waiters::Waiters, watchers::Watchers,
 };
 use crate::agent::incomplete_registrations::IncompleteRegistrations;
 
@@ -12,6 +12,7 @@ use crate::agent::incomplete_registrations::IncompleteRegistrations;
 pub(crate) struct DispatchState {
     pub(crate) waiters: Arc<Waiters>,
     pub(crate) watchers: Arc<Watchers>,
+    pub(crate) restored: RestoredHeader,
     pub(crate) deliveries: DeliveryRecorder,
     pub(crate) registration_limiter: RegistrationLimiter,
     pub(crate) incomplete_registrations: IncompleteRegistrations,

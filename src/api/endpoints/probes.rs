@@ -14,8 +14,8 @@ use crate::{auth::authorizer::TokenAuthorizer, call::Api, metrics::registry};
 /// follower must report itself not ready within two seconds, and two timeouts fit into that time.
 const READY_TIMEOUT: Duration = Duration::from_millis(800);
 
-/// Returns the unauthenticated routes `/healthz` (the process is running), `/readyz` (it can serve
-/// up-to-date reads) and `/metrics`.
+/// Returns the unauthenticated routes `/healthz` (the process is running), `/readyz` (it is healthy
+/// and can serve up-to-date reads) and `/metrics`.
 pub fn probes(api: Arc<Api>) -> Router {
     let metrics = Router::new().route("/metrics", get(expose)).with_state(Arc::clone(&api));
     with_probes(api, metrics)
@@ -42,8 +42,12 @@ fn with_probes(api: Arc<Api>, metrics: Router) -> Router {
         .merge(metrics)
 }
 
-/// Checks that this replica can serve a linearizable read, and returns the reason if it cannot.
+/// Checks that this replica is healthy and can serve a linearizable read, and returns the reason if
+/// not.
 pub(crate) async fn readiness(api: &Api) -> Result<(), String> {
+    if let Some(problem) = api.replica().problem().or_else(|| api.store.superseded()) {
+        return Err(problem);
+    }
     let deadline = api.clock().now() + READY_TIMEOUT;
     match api.store.linearizable_view(deadline).await {
         Ok(_) => Ok(()),

@@ -131,6 +131,10 @@ fn replica_series(registry: &mut Registry, api: &Api, view: &View) {
     let help = "Health reports that this replica proposed to the Raft log; excludes reports that \
         were skipped because they changed nothing";
     counter(registry, "health_reports_logged", help, api.metrics.logged_reports.get());
+    let differs = api.replica().has_diverged() || status.state_mismatch.is_some();
+    let help = "1 if this replica's state differs from that of a majority, or if the states differ \
+        and no majority is equal, otherwise 0";
+    gauge(registry, "raft_state_mismatch", help, u64::from(differs));
     let syncs = status.log_syncs;
     let help = "Batches written to the Raft log and synced since this replica started";
     counter(registry, "log_syncs", help, syncs.count);
@@ -171,7 +175,7 @@ fn voter_series(registry: &mut Registry, api: &Api) {
     let redundancy = Redundancy::of(&group);
     if let Some(live) = redundancy.live() {
         gauge(registry, "raft_voters", "Number of voting replicas", redundancy.voters() as u64);
-        let help = "Voters that respond to the leader and are up to date, including the leader";
+        let help = "Voters that respond to the leader, are healthy and are up to date, including the leader";
         gauge(registry, "raft_live_voters", help, live as u64);
     }
 }

@@ -123,7 +123,7 @@ fn needing_attention(api: &Api, view: &View, now: LogTime) -> GetFleetStatusResp
         unhealthy_nodes: nodes.map(|node| api.node_info(view, node, &mut gate)).collect(),
         blocked_operations: named.map(|one| fleet.operation_info(one, &mut gate)).collect(),
         blocked_operation_count: u32::try_from(blocked.len()).unwrap_or(u32::MAX),
-        rollouts: super::current_rollouts(fleet, now),
+        rollouts: super::current_rollouts(fleet, api.store.now()),
         long_maintenance_count: u32::try_from(held.len()).unwrap_or(u32::MAX),
         long_maintenance: held.into_iter().take(MAX_NAMED).collect(),
         ..GetFleetStatusResponse::default()

@@ -1,6 +1,6 @@
 //! Starts, lists, reads, pauses, resumes and cancels rollouts.
 
-use navarch_fleet::{FleetState, LogTime, Node, Rollout, RolloutId};
+use navarch_fleet::{FleetState, Node, Now, Rollout, RolloutId};
 use navarch_proto::{
     api::{
         CancelRolloutRequest, CancelRolloutResponse, GetRolloutRequest, GetRolloutResponse,
@@ -22,9 +22,9 @@ pub(crate) async fn start_rollout(
     call: Call,
     request: StartRolloutRequest,
 ) -> Result<Answer<StartRolloutResponse>, Status> {
-    let (view, now) = (call.view().await?, call.now());
+    let (view, now) = (call.view().await?, call.api.store.now());
     let key = call.request_key("StartRollout", &request);
-    let is_busy = |node: &Node| call.api.liveness.is_busy(&view.fleet, node, now.as_ms());
+    let is_busy = |node: &Node| call.api.liveness.is_busy(&view.fleet, node, now.fleet.as_ms());
     // A retried request would conflict with the rollout that its first attempt started, so a
     // placeholder is proposed instead of a new rollout. Any proposal with the same idempotency key
     // returns the first attempt's outcome.
@@ -59,7 +59,7 @@ pub(crate) async fn list_rollouts(
         super::get_pool::find_pool(fleet, &pool)?;
     }
     let listed = matching.into_iter().filter(|one| all || one.is_at_work());
-    let rollouts = listed.map(|one| info(fleet, one, call.now())).collect();
+    let rollouts = listed.map(|one| info(fleet, one, call.api.store.now())).collect();
     Ok(Answer { message: ListRolloutsResponse { rollouts }, index: view.index })
 }
 
@@ -68,9 +68,9 @@ pub(crate) async fn get_rollout(
     call: Call,
     request: GetRolloutRequest,
 ) -> Result<Answer<GetRolloutResponse>, Status> {
-    let (view, now) = (call.view().await?, call.now());
+    let (view, now) = (call.view().await?, call.api.store.now());
     let rollout = find(&view.fleet, &request.rollout_id)?;
-    let nodes = nodes_info(&view.fleet, rollout, now);
+    let nodes = nodes_info(&view.fleet, rollout, now.fleet);
     let rollout = Some(RolloutInfo { nodes, ..info(&view.fleet, rollout, now) });
     Ok(Answer { message: GetRolloutResponse { rollout }, index: view.index })
 }
@@ -152,11 +152,11 @@ fn find<'a>(fleet: &'a FleetState, id: &str) -> Result<&'a Rollout, Status> {
 
 fn summary(call: &Call, id: RolloutId) -> Option<RolloutInfo> {
     let fleet = call.local_view().fleet;
-    Some(info(&fleet, fleet.rollout(id)?, call.now()))
+    Some(info(&fleet, fleet.rollout(id)?, call.api.store.now()))
 }
 
 /// Returns the rollouts that have nodes in progress or still to come, newest first.
-pub(crate) fn current_rollouts(fleet: &FleetState, now: LogTime) -> Vec<RolloutInfo> {
+pub(crate) fn current_rollouts(fleet: &FleetState, now: Now) -> Vec<RolloutInfo> {
     fleet.rollouts().rev().filter(|one| one.is_at_work()).map(|one| info(fleet, one, now)).collect()
 }
 

@@ -196,9 +196,9 @@ fn of_alerts(ctx: &PageContext, listed: &[Problem]) -> Vec<Problem> {
 }
 
 /// Returns a warning about reduced fault tolerance, unless all voting replicas are known to be
-/// live.
+/// live and their states do not differ.
 fn of_group(group: &ListReplicasResponse) -> Option<Problem> {
-    (!Redundancy::of(group).is_complete()).then(|| Problem {
+    (!Redundancy::of(group).is_complete() || !group.state_mismatch.is_empty()).then(|| Problem {
         square: None,
         node: None,
         name: html! { a href="/ui/replicas" { "Replicas" } },

@@ -35,18 +35,22 @@ pub(super) fn redundancy_line(group: &ListReplicasResponse) -> Markup {
     let class = (!redundancy.is_complete()).then_some(class);
     html! {
         span class=[class] { "Redundancy: " (untrusted(&redundancy.to_string())) "." }
+        @for problem in redundancy::problems(group) { " " span class="warn" { (untrusted(&problem)) "." } }
         @if !group.timing_warning.is_empty() {
             " " span class="warn" { "Timings: " (untrusted(&group.timing_warning)) "." }
         }
     }
 }
 
-fn title(redundancy: Redundancy<'_>) -> &'static str {
+fn title(group: &ListReplicasResponse) -> &'static str {
+    let (redundancy, has_mismatch) = (Redundancy::of(group), !group.state_mismatch.is_empty());
     match redundancy.outlook() {
-        _ if redundancy.is_complete() => "The replica group is healthy",
+        _ if redundancy.is_complete() && !has_mismatch => "The replica group is healthy",
+        _ if redundancy.is_complete() => "The states of the replicas differ",
         Outlook::Tolerates(0) => "The replica group has no redundancy left",
         Outlook::Tolerates(_) => "The replica group has reduced redundancy",
         Outlook::NoMajority => "A majority of the voters is unreachable",
+        Outlook::NoHealthyMajority => "No majority of the voters is healthy",
         Outlook::NoLeader => "No leader is known",
         Outlook::Unknown => "The state of the replica group is unknown",
     }
@@ -55,7 +59,7 @@ fn title(redundancy: Redundancy<'_>) -> &'static str {
 pub(super) fn replicas(ctx: &PageContext, group: &ListReplicasResponse) -> Markup {
     let status = ctx.api.replica().status();
     let backup = ctx.fleet.last_backup().map(|backup| LogTime::from_ms(backup.taken_ms));
-    let title = title(Redundancy::of(group));
+    let title = title(group);
     let reporter = group.replicas.iter().find(|replica| replica.id == group.answered_by);
     let main = html! {
         div class="head" id="head" data-live {
@@ -94,7 +98,7 @@ fn row(ctx: &PageContext, one: &ReplicaInfo, group: &ListReplicasResponse) -> Ma
     let class = match state {
         ReplicaState::Live => "plain",
         ReplicaState::Behind => "warn",
-        ReplicaState::Unreachable => "bad",
+        ReplicaState::Unhealthy | ReplicaState::Unreachable => "bad",
         ReplicaState::Unknown => "faint",
     };
     let contact = one.last_contact_ms.map(std::time::Duration::from_millis);

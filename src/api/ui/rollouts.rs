@@ -29,7 +29,7 @@ pub(super) fn cards(ctx: &PageContext, pool: Option<&str>) -> Markup {
 }
 
 fn card(ctx: &PageContext, rollout: &Rollout) -> Markup {
-    let info = info(&ctx.fleet, rollout, ctx.now);
+    let info = info(&ctx.fleet, rollout, ctx.api.store.now());
     let (done, all) = progress(&info);
     let mut nodes = nodes_info(&ctx.fleet, rollout, ctx.now);
     let place = |node: &RolloutNode| {

@@ -55,6 +55,7 @@ fn role(replica: &ReplicaInfo) -> Cell {
         ReplicaState::Live if replica.role == "leader" => ("", CellStyle::Good),
         ReplicaState::Live => ("", CellStyle::Plain),
         ReplicaState::Behind => (" (behind)", CellStyle::Warning),
+        ReplicaState::Unhealthy => (" (unhealthy)", CellStyle::Bad),
         ReplicaState::Unreachable => (" (unreachable)", CellStyle::Bad),
         ReplicaState::Unknown => (" (state unknown)", CellStyle::Warning),
     };

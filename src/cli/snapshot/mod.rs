@@ -3,6 +3,7 @@
 //! | file | purpose |
 //! |---|---|
 //! | `save` | downloads a snapshot from a running group |
+//! | `from_directory` | writes a snapshot from a stopped replica's data directory |
 //! | `inspect` | reads a snapshot file offline |
 //! | `restore` | creates a single-replica group from a snapshot |
 //! | `end_adoption` | ends the restored fleet's adopt mode |
@@ -11,6 +12,7 @@
 
 mod end_adoption;
 mod file;
+mod from_directory;
 mod inspect;
 mod restore;
 mod save;
@@ -28,7 +30,8 @@ use super::{failure::Failure, invocation::Invocation};
 /// `navarch snapshot ...`
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum SnapshotCommand {
-    /// Save a snapshot of the fleet from a running group
+    /// Save a snapshot of the fleet from a running group, or from the data directory of a stopped
+    /// replica
     Save(SaveArguments),
     /// Verify a snapshot file and show its contents, offline
     Inspect(InspectArguments),
@@ -53,6 +56,10 @@ impl SnapshotCommand {
     /// Returns whether the command ignores the context file, and so works even if that file is
     /// invalid.
     pub(crate) fn offline(&self) -> bool {
-        matches!(self, Self::Inspect(_) | Self::Restore(_))
+        match self {
+            Self::Save(arguments) => arguments.is_offline(),
+            Self::Inspect(_) | Self::Restore(_) => true,
+            Self::EndAdoption(_) => false,
+        }
     }
 }

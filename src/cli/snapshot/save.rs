@@ -13,9 +13,10 @@ use navarch_store::{
 
 use super::{
     file::{blocking, unusable},
+    from_directory,
     summary::Summary,
 };
-use crate::{failure::Failure, invocation::Invocation};
+use crate::{failure::Failure, invocation::Invocation, output::message};
 
 const WHAT: &str = "save a snapshot";
 /// File mode of a saved snapshot. The user's umask determines the effective permissions.
@@ -32,13 +33,25 @@ pub(crate) struct SaveArguments {
     /// Save the responding replica's local state, which may be out of date; works without a leader
     #[arg(long)]
     stale: bool,
+    /// Read the data directory of a stopped replica instead of calling a group; nothing in the
+    /// directory is changed
+    #[arg(long, value_name = "DIR", conflicts_with = "stale")]
+    data_dir: Option<PathBuf>,
+    /// With --data-dir, leave out the log entries after this index
+    #[arg(long, value_name = "INDEX", requires = "data_dir")]
+    until_index: Option<u64>,
 }
 
 impl SaveArguments {
     pub(super) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
         self.check_absent()?;
         let mut temporary = PartialFile::create(self.temporary(), MODE).map_err(refused)?;
-        self.receive(&mut temporary, invocation).await?;
+        let export = match &self.data_dir {
+            Some(directory) => {
+                Some(from_directory::write(directory, self.until_index, temporary.path()).await?)
+            }
+            None => self.receive(&mut temporary, invocation).await.map(|()| None)?,
+        };
         temporary.sync().map_err(refused)?;
         // The whole file is read back and verified before it gets its final name.
         let path = temporary.path().to_owned();
@@ -56,8 +69,17 @@ impl SaveArguments {
         let file = self.file.display().to_string();
         let mut value = summary.value()?;
         value["file"] = file.clone().into();
+        if let Some(export) = export {
+            value["committed_index"] = export.committed.into();
+            value["last_log_index"] = export.log_end.into();
+            from_directory::notes(export).iter().for_each(|note| message(note));
+        }
         let text = format!("saved {file}: {}", summary.line());
         invocation.printer.result(&text, &file, &value)
+    }
+
+    pub(super) fn is_offline(&self) -> bool {
+        self.data_dir.is_some()
     }
 
     fn check_absent(&self) -> Result<(), Failure> {

@@ -8,6 +8,7 @@ use navarch_fleet::{
 };
 use navarch_proto::fleet::PoolSpec;
 use navarch_provider::CallCounts;
+use navarch_store::group_problems::GroupProblem;
 
 /// How long a pool must stay below its target before an alert fires. Launches take time, and
 /// capacity shortages often pass.
@@ -48,6 +49,15 @@ impl Condition {
     }
 }
 
+/// Returns the conditions for the problems of the replica group.
+pub(super) fn group_conditions(fleet: &FleetState, problems: Vec<GroupProblem>) -> Vec<Condition> {
+    let condition = |GroupProblem { key, text, lasting }| match text {
+        Some(text) => Some(Condition { key, subject: "fleet".to_owned(), text, lasting }),
+        None => Condition::still_firing(fleet, &key).pop(),
+    };
+    problems.into_iter().filter_map(condition).collect()
+}
+
 /// Supplies alert conditions that only the leader knows, because they are not in the replicated
 /// state.
 pub(crate) trait AlertSource: Send + Sync {
@@ -80,9 +90,6 @@ pub(super) fn conditions(fleet: &FleetState, now: LogTime) -> Vec<Condition> {
         text,
         lasting: Duration::ZERO,
     };
-    if let Some(reason) = fleet.superseded() {
-        all.push(of_fleet("superseded", reason));
-    }
     if fleet.adoption().is_some() {
         let text = "the fleet was restored from a snapshot and is paused in adopt mode until an \
              operator runs `navarch snapshot end-adoption`";

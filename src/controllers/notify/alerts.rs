@@ -7,9 +7,12 @@ use async_trait::async_trait;
 use navarch_fleet::{EventKind, Feature, FleetState, LogTime};
 use navarch_host::Instant;
 use navarch_proto::fleet::{RecordAlert, proposal::Kind, record_alert::Step};
-use navarch_store::leader::{Controller, LeaderSession, Report};
+use navarch_store::{
+    group_problems::GroupProblem,
+    leader::{Controller, LeaderSession, Report},
+};
 
-use super::alert_rules::{AlertSource, conditions};
+use super::alert_rules::{AlertSource, conditions, group_conditions};
 use crate::periods::IDLE_PERIOD;
 
 const NAME: &str = "alerts";
@@ -30,11 +33,18 @@ impl Alerts {
         self
     }
 
-    fn plan(&mut self, fleet: &FleetState, now: Instant, log_now: LogTime) -> Vec<Kind> {
+    fn plan(
+        &mut self,
+        fleet: &FleetState,
+        group: Vec<GroupProblem>,
+        now: Instant,
+        log_now: LogTime,
+    ) -> Vec<Kind> {
         if !fleet.supports(Feature::Alerts) {
             return Vec::new();
         }
         let mut conditions = conditions(fleet, log_now);
+        conditions.extend(group_conditions(fleet, group));
         conditions
             .extend(self.sources.iter().flat_map(|one| one.conditions(fleet, log_now.as_ms())));
         let holding: BTreeSet<&str> = conditions.iter().map(|one| one.key.as_str()).collect();
@@ -86,7 +96,7 @@ impl Controller for Alerts {
         let mut report = Report::default();
         let now = leader.store().clock().now();
         let log_now = LogTime::from_ms(leader.now_ms());
-        let steps = self.plan(&leader.view().fleet, now, log_now);
+        let steps = self.plan(&leader.view().fleet, leader.store().group_problems(), now, log_now);
         let _ = leader.apply_steps(steps, &mut report).await;
         report
     }

@@ -2,7 +2,7 @@ use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use navarch_breaker::{BreakerCheck, MissingInstances};
-use navarch_fleet::{EventKind, FleetState, LogTime};
+use navarch_fleet::{EventKind, FleetState, Now};
 use navarch_proto::fleet::proposal::Kind;
 use navarch_store::{
     leader::{Controller, LeaderSession, Report},
@@ -26,13 +26,15 @@ pub(crate) struct Operations {
 }
 
 impl Operations {
-    fn plan(&self, fleet: &FleetState, now_ms: u64, new_id: impl FnMut() -> String) -> Vec<Kind> {
+    fn plan(&self, fleet: &FleetState, now: Now, new_id: impl FnMut() -> String) -> Vec<Kind> {
         if !fleet.has_operations() {
             return Vec::new();
         }
-        let launches = LaunchPlanner::new(fleet, &self.providers, LogTime::from_ms(now_ms));
-        let breakers = BreakerCheck::new(fleet, &self.liveness, &self.missing_instances, now_ms);
-        Planner::new(&launches, &breakers, &self.schedulers, &self.liveness, new_id).plan()
+        let launches = LaunchPlanner::new(fleet, &self.providers, now.fleet);
+        let breakers =
+            BreakerCheck::new(fleet, &self.liveness, &self.missing_instances, now.fleet.as_ms());
+        Planner::new(&launches, &breakers, &self.schedulers, &self.liveness, now.calendar, new_id)
+            .plan()
     }
 }
 
@@ -78,7 +80,7 @@ impl Controller for Operations {
         // Proposing `RefreshNodes` can make further steps due. A controller is not woken by its own
         // events, so it plans a second time here.
         for _ in 0..2 {
-            let steps = self.plan(&leader.view().fleet, leader.now_ms(), new_id);
+            let steps = self.plan(&leader.view().fleet, leader.store().now(), new_id);
             let refreshes = steps.iter().any(|step| matches!(step, Kind::RefreshNodes(_)));
             let flow = leader.apply_steps(steps, &mut report).await;
             if flow.is_break() || report.failed > 0 || !refreshes {

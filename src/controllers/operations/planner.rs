@@ -25,6 +25,8 @@ use crate::{
 pub(super) struct Planner<'a, N> {
     fleet: &'a FleetState,
     now: LogTime,
+    /// The time for maintenance windows.
+    calendar: LogTime,
     gate: Gate<'a>,
     launches: &'a LaunchPlanner<'a>,
     breakers: &'a BreakerCheck<'a>,
@@ -84,6 +86,7 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         breakers: &'a BreakerCheck<'a>,
         schedulers: &'a Schedulers,
         liveness: &'a Liveness,
+        calendar: LogTime,
         new_id: N,
     ) -> Self {
         let (fleet, now) = (launches.fleet, launches.now);
@@ -91,6 +94,7 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         Self {
             fleet,
             now,
+            calendar,
             gate,
             launches,
             breakers,
@@ -274,7 +278,7 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         // maintenance window has closed.
         let rollout = self.fleet.rollout_of(operation).filter(|_| !operation.has_acted());
         let (fleet, pool) = (self.fleet, node.pool.as_ref());
-        if let Some(wait) = rollout.and_then(|one| window_wait(fleet, one, pool, self.now)) {
+        if let Some(wait) = rollout.and_then(|one| window_wait(fleet, one, pool, self.calendar)) {
             return Err(Wait::Brief(wait));
         }
         let about_to_open = may_be_outage.then(|| self.breakers.imminent(node)).flatten();

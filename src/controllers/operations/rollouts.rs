@@ -1,7 +1,7 @@
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use navarch_fleet::{EventKind, FleetState, LogTime, MemberState, Node};
+use navarch_fleet::{EventKind, FleetState, MemberState, Node};
 use navarch_store::{
     leader::{Controller, LeaderSession, Report},
     liveness::Liveness,
@@ -41,9 +41,9 @@ impl Controller for Rollouts {
         let mut report = Report::default();
         for _ in 0..ROUNDS {
             let steps = {
-                let (fleet, now_ms) = (leader.view().fleet, leader.now_ms());
-                let is_busy = |node: &Node| self.0.is_busy(&fleet, node, now_ms);
-                navarch_rollout::plan(&fleet, LogTime::from_ms(now_ms), &is_busy)
+                let (fleet, now) = (leader.view().fleet, leader.store().now());
+                let is_busy = |node: &Node| self.0.is_busy(&fleet, node, now.fleet.as_ms());
+                navarch_rollout::plan(&fleet, now, &is_busy)
             };
             let before = report.steps;
             if leader.apply_steps(steps, &mut report).await.is_break() || report.steps == before {

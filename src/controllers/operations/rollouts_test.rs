@@ -39,7 +39,8 @@ impl Fixture {
 
     pub(super) async fn start(&mut self, request: StartRolloutRequest) -> Result<(), String> {
         let now = LogTime::from_ms(self.world.now_ms());
-        let prepared = navarch_rollout::prepare(&self.world.fleet(), &request, now, &|_| None);
+        let prepared =
+            navarch_rollout::prepare(&self.world.fleet(), &request, now.into(), &|_| None);
         self.world.accept(Kind::StartRollout(prepared.map_err(|one| one.to_string())?.proposal));
         self.run(1).await;
         Ok(())
@@ -50,7 +51,7 @@ impl Fixture {
         let (fleet, now) = (self.world.fleet(), LogTime::from_ms(self.world.now_ms()));
         let rollout = fleet.rollouts().next_back().unwrap();
         let nodes = navarch_rollout::nodes_info(&fleet, rollout, now);
-        RolloutInfo { nodes, ..navarch_rollout::info(&fleet, rollout, now) }
+        RolloutInfo { nodes, ..navarch_rollout::info(&fleet, rollout, now.into()) }
     }
 
     /// Returns the rollout's state and the first letter of each node's state, with `k` for skipped.
@@ -283,6 +284,22 @@ async fn rollout_starts_drains_and_reboots_only_during_the_maintenance_window() 
 }
 
 #[tokio::test(flavor = "current_thread")]
+async fn maintenance_window_follows_the_calendar_while_the_fleets_time_is_ahead() {
+    let mut fleet = Fixture::for_rollouts(|_| {}).await;
+    let hour = (fleet.world.now_ms() / 1_000 / HOUR + 2) % 24;
+    let window = parse_window(&format!("{{start: {hour}, end: {}}}", hour + 1)).unwrap();
+    fleet.configure(|spec| spec.pools[0].maintenance_windows = vec![window]);
+    fleet.start(request("reboot", 1)).await.unwrap();
+    let steps = |fleet_hours: u64, calendar_hours: u64| {
+        let at =
+            |hours| navarch_fleet::LogTime::from_ms(fleet.world.now_ms() + hours * HOUR * 1_000);
+        let now = navarch_fleet::Now { fleet: at(fleet_hours), calendar: at(calendar_hours) };
+        navarch_rollout::plan(&fleet.world.fleet(), now, &|_| None).len()
+    };
+    assert_eq!([steps(2, 0), steps(10, 2)], [0, 1]);
+}
+
+#[tokio::test(flavor = "current_thread")]
 async fn rollout_request_that_cannot_be_carried_out_is_rejected_with_an_explanation() {
     let mut fleet = Fixture::for_rollouts(|pool| {
         pool.max_nodes = 6;
@@ -326,7 +343,7 @@ async fn rollout_plan_puts_idle_nodes_first_and_estimates_the_cost_of_downtime()
     let fleet = Fixture::for_rollouts(|_| {}).await.world.fleet();
     let is_busy = |node: &navarch_fleet::Node| Some(node.id.as_str() < "m-i4");
     let prepared =
-        navarch_rollout::prepare(&fleet, &request("reboot", 2), fleet.log_time(), &is_busy);
+        navarch_rollout::prepare(&fleet, &request("reboot", 2), fleet.log_time().into(), &is_busy);
     let plan = prepared.unwrap().plan;
     let order: Vec<_> = plan.nodes.iter().map(|node| &node.node_id[3..]).collect();
     assert_eq!(order, ["4", "5", "1", "2", "3"]);

@@ -3,7 +3,8 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use async_trait::async_trait;
 use futures::future::join_all;
 use navarch_fleet::{
-    EventKind, FleetState, InstanceState, LogTime, Pool, limits::MAX_REASON_BYTES, needs_demand,
+    EventKind, FleetState, InstanceState, LogTime, Now, Pool, limits::MAX_REASON_BYTES,
+    needs_demand,
 };
 use navarch_proto::fleet::{DecisionInputs, Demand, PoolSpec, SetPoolTarget, proposal::Kind};
 use navarch_scaling::{
@@ -81,8 +82,9 @@ fn plan(
     gathered: &Gathered<'_>,
     autoscalers: &Autoscalers,
     schedulers: &Schedulers,
-    now_ms: u64,
+    now: Now,
 ) -> Vec<Kind> {
+    let now_ms = now.fleet.as_ms();
     let unavailable = unavailable(fleet, now_ms);
     let decide = |spec: &PoolSpec| {
         let name = spec.name.as_str();
@@ -104,20 +106,26 @@ fn plan(
         };
         let filled = demand.as_ref().map(|demand| filled(spec, demand));
         let spec = filled.as_ref().unwrap_or(spec);
-        let mut view = PoolView { now_ms, ..view(fleet, spec, pool, found, unavailable) };
+        // Schedules follow the calendar, so all times that a strategy sees are converted to it.
+        let mut view = PoolView {
+            now_ms: now.calendar.as_ms(),
+            ..view(fleet, spec, pool, found, unavailable)
+        };
+        view.history.iter_mut().for_each(|sample| sample.at_ms = now.on_calendar(sample.at_ms));
+        let until_ms = |time: Option<LogTime>| now.on_calendar(time.map_or(0, LogTime::as_ms));
         if autoscalers.needs(spec).history {
             view.provisioning_delay_ms = provisioning_delay_ms(fleet, name);
         }
         let gates = ScalingHolds {
-            scale_up_after_ms: pool.cooldown.up.map_or(0, LogTime::as_ms),
-            scale_down_after_ms: pool.cooldown.down.map_or(0, LogTime::as_ms),
-            hold_until_ms: pool.hold_until.map_or(0, LogTime::as_ms),
+            scale_up_after_ms: until_ms(pool.cooldown.up),
+            scale_down_after_ms: until_ms(pool.cooldown.down),
+            hold_until_ms: until_ms(pool.hold_until),
         };
         let decision =
             decide_safely(&mut view, ceiling, |view| autoscalers.plan(spec, view, gates));
         // The target is not raised for unhealthy nodes while a breaker is open, because they may
         // have recovered by the time it closes.
-        let stopped = fleet.pool_stopped_by(name, LogTime::from_ms(now_ms)).is_some();
+        let stopped = fleet.pool_stopped_by(name, now.fleet).is_some();
         let waits = pool.paused || (decision.cause == Cause::Repair && stopped);
         let decided = proposal(pool, view.limits, decision).filter(|_| !waits)?;
         let inputs = Some(DecisionInputs { demand, ..to_inputs(&view, gates) });
@@ -248,9 +256,9 @@ impl Controller for Autoscaler {
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
         let mut report = Report::default();
         let fleet = leader.view().fleet;
-        let now_ms = leader.now_ms();
-        let gathered = self.gather(&fleet, now_ms).await;
-        let steps = plan(&fleet, &gathered, &self.autoscalers, &self.schedulers, now_ms);
+        let now = leader.store().now();
+        let gathered = self.gather(&fleet, now.fleet.as_ms()).await;
+        let steps = plan(&fleet, &gathered, &self.autoscalers, &self.schedulers, now);
         let _ = leader.apply_steps(steps, &mut report).await;
         report
     }

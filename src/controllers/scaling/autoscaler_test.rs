@@ -44,7 +44,13 @@ fn steps(world: &TestFleet) -> Vec<Kind> {
         .gather(&fleet, now_ms)
         .now_or_never()
         .expect("a metrics source did not respond immediately");
-    plan(&fleet, &gathered, &Autoscalers::default(), &Schedulers::default(), now_ms)
+    plan(
+        &fleet,
+        &gathered,
+        &Autoscalers::default(),
+        &Schedulers::default(),
+        LogTime::from_ms(now_ms).into(),
+    )
 }
 
 /// Returns the planned steps that change a pool's target.
@@ -323,6 +329,29 @@ async fn scheduled_target_size_is_clamped_to_pool_limits() {
     assert_eq!(planned(&world), ["target a 6"]);
     assert_eq!(pass(&world), 1);
     assert_eq!(planned(&world), [""; 0]);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn schedule_follows_the_calendar_while_the_fleets_time_is_ahead_and_a_hold_keeps_its_length()
+{
+    const HOUR_MS: u64 = 3_600_000;
+    let hour = u32::try_from(TestFleet::new(Vec::new()).now_ms() / HOUR_MS % 24).unwrap();
+    let window =
+        Window { start_hour: hour, end_hour: hour + 1, min_nodes: 5, max_nodes: 5, days: vec![] };
+    let scheduled = Scheduled { schedule: vec![window], ..Scheduled::default() };
+    let autoscaling =
+        Some(Autoscaling { strategy: Some(Strategy::Scheduled(Box::new(scheduled))) });
+    let world = TestFleet::new(vec![PoolSpec { autoscaling, ..pool("a", 1, 6) }]);
+    let target = |passed_ms: u64, ahead_ms: u64| {
+        let fleet = LogTime::from_ms(world.now_ms() + passed_ms);
+        let now = Now { fleet, calendar: LogTime::from_ms(fleet.as_ms() - ahead_ms) };
+        let (autoscalers, schedulers) = (Autoscalers::default(), Schedulers::default());
+        words(&plan(&world.fleet(), &Gathered::default(), &autoscalers, &schedulers, now))
+    };
+    assert_eq!(target(0, 0), ["target a 5"]);
+    scale(&world, 3, world.now_ms() + HOUR_MS);
+    assert_eq!(target(HOUR_MS, 8 * HOUR_MS), ["target a 1"]);
+    assert_eq!(target(8 * HOUR_MS, 8 * HOUR_MS), ["target a 5"]);
 }
 
 #[tokio::test(flavor = "current_thread")]

@@ -113,7 +113,7 @@ async fn pass(controller: &mut dyn Controller, leader: &LeaderSession) -> Report
     let fleet = leader.view().fleet;
     let stopped = match fleet.adoption() {
         Some(_) => Some("paused: the fleet is in adopt mode after a snapshot restore".to_owned()),
-        None => fleet.superseded(),
+        None => leader.store().superseded(),
     };
     if let Some(summary) = stopped.filter(|_| !controller.works_while_adopting()) {
         return Report { summary, ..Report::default() };

@@ -8,7 +8,8 @@ use tokio_util::sync::CancellationToken;
 use super::{Controller, LeaderSession, Reports, runner::ControllerRunner};
 use crate::{Author, FleetStore, LeadershipState, ProposeError, liveness::Liveness};
 
-/// Timeout for one attempt to open a leader session.
+/// Timeout for the first attempt to open a leader session. Each further attempt gets twice as long,
+/// because an attempt may need two syncs of slow disks.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
 /// Number of failed attempts to open a leader session after which the replica transfers leadership.
 const OPEN_ATTEMPTS: u32 = 3;
@@ -143,7 +144,7 @@ impl Leader {
         store.set_leadership_state(LeadershipState::Opening);
         let mut prefetched_ms = self.prefetch_wall_clock().await;
         for attempt in 1..=OPEN_ATTEMPTS {
-            match self.try_open(prefetched_ms.take()).await {
+            match self.try_open(prefetched_ms.take(), OPEN_TIMEOUT * (1 << (attempt - 1))).await {
                 Ok(leader) => return Some(leader),
                 Err(error) => tracing::warn!(attempt, %error, "cannot open a leader session"),
             }
@@ -168,9 +169,13 @@ impl Leader {
 
     /// Opens a leader session that starts at `prefetched_ms`, the wall-clock time of a majority of
     /// replicas. Reads that time first if none is given.
-    async fn try_open(&self, prefetched_ms: Option<u64>) -> Result<LeaderSession, ProposeError> {
+    async fn try_open(
+        &self,
+        prefetched_ms: Option<u64>,
+        timeout: Duration,
+    ) -> Result<LeaderSession, ProposeError> {
         let store = &self.parts.ledger;
-        let deadline = store.clock().now() + OPEN_TIMEOUT;
+        let deadline = store.clock().now() + timeout;
         let wall_clock_ms = match prefetched_ms {
             Some(prefetched_ms) => prefetched_ms,
             None => store.consensus().majority_wall_clock(deadline).await.map_err(|error| {

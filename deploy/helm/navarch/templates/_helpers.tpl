@@ -77,7 +77,7 @@ server:
 {{/* A replica's whole file. Takes the same arguments. */}}
 {{- define "navarch.config" -}}
 {{- $managed := include "navarch.managedConfig" . | fromYaml }}
-{{- $defaults := dict "server" (dict "external_address" (print "https://" $managed.cluster.advertise_address)) }}
+{{- $defaults := dict "cluster" (dict "auto_rejoin" true) "server" (dict "external_address" (print "https://" $managed.cluster.advertise_address)) }}
 {{- mergeOverwrite $defaults (deepCopy (first .).Values.config) $managed | toYaml }}
 {{- end }}
 

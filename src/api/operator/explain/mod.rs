@@ -46,7 +46,9 @@ pub(crate) async fn explain(
     let now = call.api.store.log_time();
     let fleet = &view.fleet;
     let explained = match kind {
-        "pool" => explain_pool(fleet, id, &call.api.autoscalers, &call.api.liveness, now),
+        "pool" => {
+            explain_pool(fleet, id, &call.api.autoscalers, &call.api.liveness, call.api.store.now())
+        }
         "node" => node::explain(fleet, id, now),
         "instance" => instance::explain(fleet, id, now),
         "job" => job::explain(fleet, id, now),

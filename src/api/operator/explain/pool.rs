@@ -1,4 +1,4 @@
-use navarch_fleet::{BreakerKey, Cooldown, FleetState, LogTime, Pool, PoolCounts};
+use navarch_fleet::{BreakerKey, Cooldown, FleetState, LogTime, Now, Pool, PoolCounts};
 use navarch_proto::{
     api::{ExplainResponse, Finding},
     fleet::{DecisionInputs, LastDecision, PoolSpec},
@@ -17,8 +17,10 @@ pub(in crate::operator) fn explain(
     name: &str,
     autoscalers: &Autoscalers,
     liveness: &Liveness,
-    now: LogTime,
+    clocks: impl Into<Now>,
 ) -> Result<ExplainResponse, Status> {
+    let clocks = clocks.into();
+    let now = clocks.fleet;
     let Some((pool, spec)) = fleet.pool(name).zip(fleet.pool_spec(name)) else {
         return Err(no_such_pool(name));
     };
@@ -44,7 +46,7 @@ pub(in crate::operator) fn explain(
     findings.extend(pool_launches::backoffs(fleet, spec, now));
     findings.extend(breakers(fleet, breakers_of(fleet, name), now));
     findings.extend(pool_workload::nodes(fleet, spec, now));
-    findings.extend(pool_operations::findings(fleet, pool, now));
+    findings.extend(pool_operations::findings(fleet, pool, clocks));
     if !pool.scale_down_held.is_empty() {
         findings.push(finding("scale-down", &*pool.scale_down_held));
     }

@@ -1,7 +1,7 @@
 //! Describes a pool's repairs and other node operations, and its machines that are in maintenance
 //! or only monitored (observe mode), from feature level 2 on.
 
-use navarch_fleet::{Cause, FleetState, LogTime, OperationState, Pool, RolloutState};
+use navarch_fleet::{Cause, FleetState, LogTime, Now, OperationState, Pool, RolloutState};
 use navarch_proto::api::{Finding, OperationInfo, RolloutInfo};
 use navarch_rollout::progress;
 use navarch_scaling::ScaleDownPlan;
@@ -15,10 +15,11 @@ const MAX_OPERATIONS: usize = 10;
 
 /// Lists the pool's node operations, blocked ones first, and counts its machines that are in
 /// maintenance or only monitored (observe mode).
-pub(super) fn findings(fleet: &FleetState, pool: &Pool, now: LogTime) -> Vec<Finding> {
+pub(super) fn findings(fleet: &FleetState, pool: &Pool, clocks: Now) -> Vec<Finding> {
     if !fleet.has_operations() {
         return Vec::new();
     }
+    let now = clocks.fleet;
     let name = pool.name.as_str();
     let own = fleet.operations().filter(|(node, _)| node.pool.as_ref() == Some(&pool.name));
     let mut operations: Vec<_> = own.map(|(_, one)| one).collect();
@@ -30,7 +31,7 @@ pub(super) fn findings(fleet: &FleetState, pool: &Pool, now: LogTime) -> Vec<Fin
         let text = format!("{id} ({cause}) on node {node_id} is {state} at {step}: {message}");
         finding("operation", text)
     });
-    let mut findings = rollouts(fleet, name, now);
+    let mut findings = rollouts(fleet, name, clocks);
     findings.extend(listed);
     if let more @ 1.. = operations.len().saturating_sub(MAX_OPERATIONS) {
         let text = format!("{more} more; see `navarch operation list --pool {name}`");
@@ -52,7 +53,7 @@ pub(super) fn findings(fleet: &FleetState, pool: &Pool, now: LogTime) -> Vec<Fin
 }
 
 /// Lists the pool's current rollouts, and its last automatic one if that was not completed.
-fn rollouts(fleet: &FleetState, pool: &str, now: LogTime) -> Vec<Finding> {
+fn rollouts(fleet: &FleetState, pool: &str, now: Now) -> Vec<Finding> {
     let stopped = fleet.last_automatic_rollout(pool).filter(|one| {
         let is_wanted = fleet.pool_spec(pool).is_some_and(|spec| spec.drift.is_some());
         is_wanted && !one.is_at_work() && one.state != RolloutState::Succeeded
