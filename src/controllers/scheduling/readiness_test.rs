@@ -15,7 +15,7 @@ use navarch_store::leader::Controller;
 use super::{scheduler_nodes::SchedulerNodes, schedulers::Schedulers};
 use crate::{
     operations::controller::Operations,
-    scaling::autoscaler::Autoscaler,
+    scaling::{autoscaler::Autoscaler, spares::Spares},
     testing::{TestFleet, pool, scheduler::ScriptedScheduler, spec},
 };
 
@@ -274,4 +274,32 @@ async fn node_in_a_maintenance_reservation_is_kept_even_if_slurm_rejects_it() {
     world.slurm.change("n1", |node| node.maintenance = None);
     world.run(20).await;
     assert_eq!(world.fleet.node("m-i1").maintenance_since(), None);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn machine_that_joins_cordoned_becomes_the_spare_without_ever_accepting_jobs() {
+    for new in ["i1", "i2"] {
+        let world = Fixture::new(|pool| (pool.autoscaling, pool.spares) = (None, 1));
+        let (fleet, slurm, schedulers) = (&world.fleet, &world.slurm, Schedulers::default());
+        let mut nodes = SchedulerNodes::new(Arc::new(slurm.notifiers()), schedulers.clone());
+        let mut spares = Spares::new(Arc::clone(&fleet.liveness), schedulers);
+        fleet.running("i2", "a");
+        let old = if new == "i1" { "i2" } else { "i1" };
+        slurm.join("old", old);
+        for pass in 0..8 {
+            if pass == 3 {
+                slurm.join("new", new);
+                slurm.change("new", |node| node.cordoned_by_us = Some("joining".to_owned()));
+            }
+            fleet.advance(10).await;
+            ["m-i1", "m-i2"].iter().for_each(|id| fleet.heartbeat(id, 0.0));
+            fleet.reconcile(&mut nodes);
+            if pass >= 3 {
+                slurm.change("new", |node| assert!(node.cordoned_by_us.is_some(), "{new}: {pass}"));
+            }
+            fleet.reconcile(&mut spares);
+        }
+        assert!(fleet.node(&format!("m-{new}")).is_ready_spare(), "{new}");
+        slurm.change("old", |node| assert_eq!(node.cordoned_by_us, None));
+    }
 }
