@@ -7,7 +7,7 @@ use navarch_host::Clock;
 use tokio::sync::mpsc;
 
 /// The batching window, which is the longest time that a call is delayed.
-pub(super) const WINDOW: Duration = Duration::from_millis(50);
+pub(super) const WINDOW: Duration = Duration::from_millis(10);
 /// How long batching is suspended after a call was delayed and no other call joined it. Otherwise a
 /// caller that sends calls sequentially would be slowed for no benefit.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -52,13 +52,13 @@ mod tests {
         let mut task = pin!(gather(Clock::fake(Arc::clone(&fake)), routine, queue));
         let steps = [
             (0, 1, 1, "the first call is not delayed"),
-            (10, 3, 1, "later calls wait"),
-            (40, 0, 4, "until the window ends"),
-            (10, 1, 4, "a call waits alone"),
-            (40, 0, 5, "until the window ends"),
+            (2, 3, 1, "later calls wait"),
+            (8, 0, 4, "until the window ends"),
+            (2, 1, 4, "a call waits alone"),
+            (8, 0, 5, "until the window ends"),
             (1, 1, 6, "and the next is not delayed"),
-            (990, 1, 7, "during the pause"),
-            (20, 2, 7, "after which calls wait again"),
+            (995, 1, 7, "during the pause"),
+            (5, 2, 7, "after which calls wait again"),
         ];
         for (after_ms, count, total, why) in steps {
             fake.advance(Duration::from_millis(after_ms)).await;
