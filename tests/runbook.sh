@@ -43,7 +43,8 @@ cloud=$net.9:$((port + 1))
 export NAVARCH_SERVER=https://$net.1:$port,https://$net.2:$port,https://$net.3:$port
 export NAVARCH_AUTH_TOKEN=operator-$RANDOM XDG_CONFIG_HOME=$dir/config PATH=$dir/bin:$PATH
 agent_token=agent-$RANDOM
-mkdir -p bin config/navarch
+export NAVARCH_CRASH_POINTS=$dir/crash-points
+mkdir -p bin config/navarch crash-points
 # All machines share one disk here. With debug information, which the packages omit too, their copies of the binary add up to
 # gigabytes. Writing those can stall every replica's syncs for seconds, which causes an election.
 objcopy --strip-debug "$binary" bin/navarch
@@ -263,15 +264,19 @@ the_majority_is_lost() {
     check_group
     if adopting; then fail "the fleet is still in adopt mode"; fi
 }
-# The shipped binary has no such entry, so the next write stands in for it. tests/group/recovery.rs plants a real one.
+has_panicked() {
+    for one in r1 r2 r3; do on "$one" start; done
+    grep -q 'cannot apply a committed entry' "$1/log"
+}
+# The bug stays planted, so the recovery also fails if it keeps the entry.
 an_entry_stops_every_replica() {
     local index
-    index=$(navarch status | sed -n 's/^State.* index \([0-9]*\).*/\1/p')
-    kept=$written
-    write
-    await "r1 has the entry" check_written r1
-    INDEX=$((index + 1)) run_section "$1"
-    written=$kept
+    lead r1
+    printf 'exposes a bug' >"$NAVARCH_CRASH_POINTS/apply.panics"
+    if navarch --timeout 2s drain "$node" --reason 'exposes a bug' >output 2>&1; then fail "the entry was applied"; fi
+    for replica in r1 r2 r3; do await "$replica panics" has_panicked "$replica"; done
+    index=$(sed -n 's/.*cannot apply a committed entry: entry \([0-9]*\).*/\1/p' r1/log | sed -n 1p)
+    INDEX=$index run_section "$1"
     check_group
     rm -rf r?/var/lib/navarch.stopped
 }

@@ -72,7 +72,7 @@ pub use config::{
 pub use context::StopReason;
 pub use error::StoreError;
 pub use fatal::FatalHook;
-pub use health::ReplicaState;
+pub use health::{ReplicaState, record_former_replicas};
 pub use leadership::Leadership;
 pub use levels::{Build, LevelHold, ReplicaBuild};
 pub use log_store::{LogSyncs, MemoryDisk};

@@ -214,6 +214,12 @@ impl Replica {
         assessed.or_else(|| own_problem(&self.inner.context))
     }
 
+    /// Sets the number of refused clients that this replica reports to its peers, and returns the
+    /// sum of what they last reported.
+    pub fn exchange_refusals(&self, own: u64) -> u64 {
+        self.inner.context.health.exchange_refusals(own)
+    }
+
     /// Returns why this replica neither votes, nor acknowledges writes, nor leads, if so.
     pub fn withdrawal(&self) -> Option<&str> {
         self.inner.context.withdrawal()

@@ -7,13 +7,13 @@
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, Mutex,
         atomic::{AtomicU64, Ordering},
     },
 };
 
 use bytes::Bytes;
-use navarch_host::{Instant, Spawner};
+use navarch_host::{Instant, Spawner, lock};
 
 use crate::{
     context::Context,
@@ -180,10 +180,6 @@ fn judge(own: &Bytes, voters: &[Option<Bytes>]) -> Comparison {
         None if counts.keys().any(|hash| *hash != own) => Comparison::Undecided,
         None => Comparison::Incomplete,
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

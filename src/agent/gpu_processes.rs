@@ -1,11 +1,8 @@
 //! Reports whether the node's GPUs are in use, which makes the agent a witness of drains.
 
-use std::{
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{sync::Mutex, time::Duration};
 
-use navarch_host::Instant;
+use navarch_host::{Instant, lock};
 use navarch_proto::api::{GpuMetrics, GpuProcesses, NodeCommand};
 use tokio::sync::Notify;
 
@@ -77,8 +74,4 @@ pub(super) async fn report(
         },
         Err(error) => GpuProcesses { error, ..GpuProcesses::default() },
     })
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

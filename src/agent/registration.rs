@@ -118,18 +118,21 @@ async fn delay_registration(shared: &Shared, last: Instant) -> bool {
 }
 
 async fn wait_after(shared: &Shared, failure: &Failure, backoff: &mut Backoff) {
-    let mut wait = backoff.next_delay(rand::random());
-    // An agent that lost its secret cannot register until its node's heartbeat timeout expires.
-    // Shorten the backoff to retry at that moment, before the control plane restarts the machine
-    // for being unreachable.
-    if let Failure::Call(error) = failure
-        && let Some(admitted_after) = error.retry_after()
-        && error.code() == Code::AlreadyExists
-    {
-        wait = wait.min(admitted_after);
-    }
+    let wait = retry_delay(failure, backoff.next_delay(rand::random()));
     tracing::warn!(node = shared.config.node_id, error = %failure, ?wait, "registration failed");
     shared.pause(wait).await;
+}
+
+fn retry_delay(failure: &Failure, backoff: Duration) -> Duration {
+    let Failure::Call(error) = failure else { return backoff };
+    match (error.code(), error.retry_after()) {
+        // An agent that lost its secret cannot register until its node's heartbeat timeout expires.
+        // It retries at that moment, before the control plane restarts the machine for being
+        // unreachable.
+        (Code::AlreadyExists, Some(admitted_after)) => backoff.min(admitted_after),
+        (Code::ResourceExhausted, Some(turn)) => backoff.max(turn.min(MAX_REGISTER_DELAY)),
+        _ => backoff,
+    }
 }
 
 /// Returns whether a registration error is permanent, so that a retry would fail too.

@@ -34,7 +34,7 @@ use super::{
         state::AuthState,
         warnings::{SecuritySettings, peer_warnings, warnings},
     },
-    dispatch::{eligibility::publish_lineage, state::DispatchState},
+    dispatch::{eligibility::publish_lineage, overload::report_refusals, state::DispatchState},
     errors,
     metrics::{
         disk::publish_vitals,
@@ -198,7 +198,7 @@ impl Api {
 
     /// Runs the API's background tasks until `stop` is canceled: waking command polls, balancing
     /// agents, recording command deliveries and failed authentication, sampling pool sizes, and
-    /// publishing disk usage and the group's lineage.
+    /// publishing disk usage, refused clients and the group's lineage.
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
         let (Self { store, liveness, auth, dispatch, metrics, .. }, replica) =
             (&*self, self.replica());
@@ -207,6 +207,7 @@ impl Api {
             Arc::clone(&dispatch.waiters).run(store.clone(), stop.clone()),
             stop.run_until_cancelled(dispatch.waiters.watch_leader(replica, store.clock())),
             stop.run_until_cancelled(publish_lineage(&self)),
+            stop.run_until_cancelled(report_refusals(&self)),
             stop.run_until_cancelled(self.rebalancer.run(&self)),
             stop.run_until_cancelled(dispatch.deliveries.run(store, replica)),
             stop.run_until_cancelled(auth.failures.run(store, replica)),

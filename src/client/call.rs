@@ -1,24 +1,29 @@
-use std::{collections::BTreeSet, future::Future, time::Duration};
+use std::{collections::BTreeSet, future::Future, ops::Range, sync::Arc, time::Duration};
 
+use bytes::Bytes;
 use http::{HeaderValue, Request};
-use navarch_host::Instant;
+use navarch_host::{ClientKind, Instant};
 use tonic::{Code, Status};
-use tonic_types::StatusExt as _;
+use tonic_types::{ErrorDetails, StatusExt as _};
 
 use super::{
-    CallError, CallOptions,
+    Balance, CallError, CallOptions, Rpc as _,
     backoff::Backoff,
     connection::Connection,
     error::TryError,
     exchange::Reply,
     metadata::{self, Metadata},
     picker::ReplicaRotation,
+    rpc::RegisterNode,
     shared::Inner,
 };
 
 /// Extra wait after an attempt's timeout, so that a replica that times out too can still return its
 /// error.
 const GRACE: Duration = Duration::from_millis(100);
+
+/// The retry delay for a registration whose TLS handshake was refused. An alert cannot name one.
+const DELAY_AFTER_REFUSAL: Range<Duration> = Duration::from_secs(2)..Duration::from_secs(30);
 
 /// The properties of an RPC method that the retry loop needs.
 #[derive(Clone, Copy)]
@@ -130,15 +135,16 @@ impl<'a> Call<'a> {
             self.deadline.min(now + self.attempt_timeout())
         };
         let replica = &self.inner.picker.replicas()[index];
-        let mut used = None;
+        let (kind, mut used) = (self.kind(), None);
         let work = async {
-            let connection = replica.connection(dialler).await?;
+            let connection = replica.connection(dialler, kind).await?;
             used = Some(connection.activity_probe(now));
             let timeout = limit.since(dialler.clock.now());
             let metadata = Metadata {
                 authorization: self.authorization,
                 request_id: self.request_id.as_ref(),
                 restored: self.inner.latest_restore.get(),
+                kind,
                 stale: self.options.stale,
                 timeout: Some(timeout).filter(|_| !self.method.streaming),
                 servers: self.inner.picker.replicas().len(),
@@ -159,6 +165,14 @@ impl<'a> Call<'a> {
                 }
                 Err(TryError::Silent)
             }
+        }
+    }
+
+    fn kind(&self) -> ClientKind {
+        match self.inner.dialler.balance {
+            Balance::EachCall => ClientKind::Operator,
+            Balance::Sticky if self.method.path == RegisterNode::PATH => ClientKind::NewAgent,
+            Balance::Sticky => ClientKind::Other,
         }
     }
 
@@ -218,6 +232,13 @@ impl<'a> Call<'a> {
         if matches!(error, TryError::Untrusted(_) | TryError::WrongScheme(_)) {
             self.untrusted.insert(index);
         }
+        // If every new agent tried every replica, they would multiply the overload.
+        if matches!(error, TryError::Overloaded)
+            && self.kind() == ClientKind::NewAgent
+            && !self.unknown
+        {
+            return Err(retry_later(&error, &self.inner.picker.replicas()[index].address.name));
+        }
         self.last = Some((index, error));
         let waited = now.since(self.started);
         let hopeless = self.untrusted.len() == self.inner.picker.replicas().len()
@@ -259,6 +280,7 @@ impl<'a> Call<'a> {
             Some((
                 _,
                 TryError::Connect(_)
+                | TryError::Overloaded
                 | TryError::Untrusted(_)
                 | TryError::WrongScheme(_)
                 | TryError::Unavailable(_)
@@ -271,6 +293,14 @@ impl<'a> Call<'a> {
             }
         }
     }
+}
+
+/// Returns the error with which a replica defers a registration.
+fn retry_later(error: &TryError, endpoint: &Arc<str>) -> CallError {
+    let (code, message) = (Code::ResourceExhausted, error.to_string());
+    let delay = ErrorDetails::with_retry_info(Some(rand::random_range(DELAY_AFTER_REFUSAL)));
+    let details = Bytes::copy_from_slice(Status::with_error_details(code, "", delay).details());
+    CallError::Refused { code, message, details, endpoint: Arc::clone(endpoint) }
 }
 
 /// Returns whether an `unavailable` status indicates that the call was forwarded to a leader and

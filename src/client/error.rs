@@ -203,7 +203,7 @@ impl CallError {
 
 /// Returns a troubleshooting hint, unless the last error already contains one.
 fn advice(last: &str) -> &'static str {
-    match last.contains(UNTRUSTED) {
+    match [UNTRUSTED, OVERLOADED, "superseded", "restored"].iter().any(|part| last.contains(part)) {
         true => "",
         false => {
             "; check that a majority of the replicas is running and that the addresses are \
@@ -244,6 +244,7 @@ fn code_name(code: Code) -> &'static str {
     }
 }
 
+const OVERLOADED: &str = "the replica is overloaded and refused the connection; retry later";
 const UNTRUSTED: &str = "its certificate is not accepted";
 
 /// The failure of one attempt. Another replica or a later attempt may still succeed.
@@ -252,6 +253,9 @@ pub(super) enum TryError {
     /// The connection failed, so the replica did not receive the call.
     #[error("{0}")]
     Connect(Arc<str>),
+    /// The replica refused the TLS handshake, because too many clients are connecting.
+    #[error("{OVERLOADED}")]
+    Overloaded,
     /// The replica's certificate is not trusted. Retrying that replica cannot succeed.
     #[error("{UNTRUSTED} ({0}): specify its CA certificate with --ca-file")]
     Untrusted(Arc<str>),

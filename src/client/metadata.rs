@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, Uri, Version, header, uri};
-use navarch_host::Clock;
+use navarch_host::{ClientKind, Clock};
 use secrecy::{ExposeSecret, SecretString};
 
 use super::{ClientError, address::Address};
@@ -37,6 +37,7 @@ pub(super) struct Metadata<'a> {
     pub(super) authorization: Option<&'a HeaderValue>,
     pub(super) request_id: Option<&'a HeaderValue>,
     pub(super) restored: Option<HeaderValue>,
+    pub(super) kind: ClientKind,
     pub(super) stale: bool,
     pub(super) timeout: Option<Duration>,
     /// Number of replicas that the client is configured with.
@@ -68,6 +69,9 @@ pub(super) fn request(address: &Address, path: &'static str, metadata: &Metadata
     }
     if let Some(restored) = &metadata.restored {
         headers.insert(navarch_proto::lineage::HEADER, restored.clone());
+    }
+    if metadata.kind == ClientKind::NewAgent {
+        headers.insert(ClientKind::NEW_AGENT_HEADER, unindexed(HeaderValue::from_static("1")));
     }
     if metadata.stale {
         headers.insert(CONSISTENCY, HeaderValue::from_static("stale"));

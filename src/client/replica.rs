@@ -4,7 +4,7 @@ use std::{
     time::Duration,
 };
 
-use navarch_host::Instant;
+use navarch_host::{ClientKind, Instant};
 
 use super::{
     address::Address,
@@ -47,12 +47,16 @@ impl Replica {
     }
 
     /// Returns an open connection to the replica, connecting first if needed.
-    pub(super) async fn connection(&self, dialler: &Arc<Dialler>) -> Result<Connection, TryError> {
+    pub(super) async fn connection(
+        &self,
+        dialler: &Arc<Dialler>,
+        kind: ClientKind,
+    ) -> Result<Connection, TryError> {
         let turn = match self.slots.len() {
             1 => 0,
             count => self.turn.fetch_add(1, Ordering::Relaxed) % count,
         };
-        self.slots[turn].connection(&self.address, dialler).await
+        self.slots[turn].connection(&self.address, dialler, kind).await
     }
 
     /// Releases the connections, which close when their last call ends.

@@ -5,8 +5,8 @@ use std::{
 };
 
 use futures::{FutureExt as _, future::Shared};
-use navarch_host::{Clock, Network, Spawner};
-use rustls::{InvalidMessage, pki_types::ServerName};
+use navarch_host::{ClientKind, Clock, Network, Spawner};
+use rustls::{AlertDescription, InvalidMessage, pki_types::ServerName};
 use tokio::sync::oneshot;
 use tokio_rustls::TlsConnector;
 
@@ -64,6 +64,7 @@ impl Slot {
         &self,
         address: &Address,
         dialler: &Arc<Dialler>,
+        kind: ClientKind,
     ) -> Result<Connection, TryError> {
         let dial = {
             let mut state = self.state();
@@ -77,7 +78,8 @@ impl Slot {
                     let idle_limit = dialler.balance.idle_limit();
                     let keepalive =
                         Keepalive { idle_limit, ..state.next_keepalive(dialler.keepalive) };
-                    let dial = self.start_dial(address.clone(), Arc::clone(dialler), keepalive);
+                    let dial =
+                        self.start_dial(address.clone(), Arc::clone(dialler), keepalive, kind);
                     state.dial.insert(dial).clone()
                 }
             }
@@ -90,12 +92,19 @@ impl Slot {
     /// Connects in a separate task that outlives the triggering call. If that call's deadline
     /// canceled the dial, the next waiting call would start over with even less time, and under
     /// load none would ever connect.
-    fn start_dial(&self, address: Address, dialler: Arc<Dialler>, keepalive: Keepalive) -> Dial {
+    fn start_dial(
+        &self,
+        address: Address,
+        dialler: Arc<Dialler>,
+        keepalive: Keepalive,
+        kind: ClientKind,
+    ) -> Dial {
         let (sender, receiver) = oneshot::channel();
         let (slot, spawner) = (self.clone(), Arc::clone(&dialler.spawner));
         spawner.spawn("client dial", async move {
             let limit = dialler.connect_timeout + dialler.balance.handshake_grace();
-            let dialled = dialler.clock.timeout(limit, dial(&address, &dialler, keepalive)).await;
+            let dialled =
+                dialler.clock.timeout(limit, dial(&address, &dialler, keepalive, kind)).await;
             let result = dialled.unwrap_or_else(|_| Err(timed_out(limit)));
             let mut state = slot.state();
             (state.connection, state.dial) = (result.as_ref().ok().cloned(), None);
@@ -120,6 +129,7 @@ async fn dial(
     address: &Address,
     dialler: &Dialler,
     keepalive: Keepalive,
+    kind: ClientKind,
 ) -> Result<Connection, TryError> {
     let port = address.authority.port_u16().unwrap_or_default();
     let (clock, limit) = (dialler.clock.clone(), dialler.connect_timeout);
@@ -129,6 +139,8 @@ async fn dial(
         Some(config) if address.tls => {
             let name = ServerName::try_from(address.host().to_owned()).map_err(io::Error::other)?;
             let connector = TlsConnector::from(config.for_new_connection());
+            let protocols = [&b"h2"[..]].into_iter().chain(kind.protocol());
+            let connector = connector.with_alpn(protocols.map(<[u8]>::to_vec).collect());
             let stream = connector.connect(name, stream).await.map_err(refused_by_tls)?;
             Connection::open(stream, keepalive, clock, &*dialler.spawner).await
         }
@@ -141,8 +153,8 @@ fn timed_out(limit: Duration) -> TryError {
     TryError::Connect(format!("no connection within {limit:.1?}").into())
 }
 
-/// Converts a TLS handshake error, identifying the permanent cases: an untrusted certificate and a
-/// plaintext port.
+/// Converts a TLS handshake error, identifying overload and the permanent cases: an untrusted
+/// certificate and a plaintext port.
 fn refused_by_tls(error: io::Error) -> TryError {
     let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>());
     match cause {
@@ -154,6 +166,7 @@ fn refused_by_tls(error: io::Error) -> TryError {
                 "the server does not use TLS: prefix its address with http://, or omit the scheme",
             )
         }
+        Some(rustls::Error::AlertReceived(AlertDescription::UserCanceled)) => TryError::Overloaded,
         _ => error.into(),
     }
 }

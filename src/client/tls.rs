@@ -70,9 +70,7 @@ fn config(roots: Option<RootCertStore>) -> Result<Arc<ClientConfig>, ClientError
             builder.dangerous().with_custom_certificate_verifier(Arc::new(AnyCertificate(provider)))
         }
     };
-    let mut config = builder.with_no_client_auth();
-    config.alpn_protocols = vec![b"h2".to_vec()];
-    Ok(Arc::new(config))
+    Ok(Arc::new(builder.with_no_client_auth()))
 }
 
 fn system_ca_bundle() -> Option<PathBuf> {

@@ -17,6 +17,7 @@
 //! enforces. This lets a test cover a day in a second, and a simulation run a whole group on one
 //! deterministic thread.
 
+mod client_kind;
 mod clock;
 mod deep_stack;
 mod environment;
@@ -25,6 +26,7 @@ mod file_limit;
 mod guard;
 mod hex;
 mod instant;
+mod lock;
 mod network;
 mod open_files;
 pub mod planted;
@@ -49,7 +51,8 @@ pub use unvectored::Unvectored;
 
 #[doc(hidden)]
 pub use self::{
-    environment::TOKEN_VARIABLES, file_limit::FileLimit, hex::hex, open_files::raise_open_files,
+    client_kind::ClientKind, environment::TOKEN_VARIABLES, file_limit::FileLimit, hex::hex,
+    lock::lock, open_files::raise_open_files,
 };
 
 #[allow(deprecated, reason = "re-exports of deprecated aliases")]

@@ -129,7 +129,7 @@ impl Liveness {
         &self.refused_agents
     }
 
-    /// Returns the record of the connections that this replica has refused.
+    /// Returns the record of the clients that the replicas have turned away.
     #[doc(hidden)]
     pub fn refused_connections(&self) -> &RefusedConnections {
         &self.refused_connections

@@ -59,6 +59,7 @@ impl FleetMachine {
 
 impl StateMachine for FleetMachine {
     fn apply(&mut self, index: u64, payload: &[u8]) -> Result<Bytes, ApplyFault> {
+        crate::leader::crash_point::pass_entry(payload);
         let is_quick = self.copy.is_none() && payload.len() <= IN_PLACE_BYTES;
         let in_place = is_quick.then(|| self.apply_in_place(index, payload)).flatten();
         let applied = in_place.unwrap_or_else(|| {

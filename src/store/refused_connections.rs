@@ -1,26 +1,31 @@
 use std::{
     fmt,
     panic::{RefUnwindSafe, UnwindSafe},
-    sync::{Mutex, MutexGuard, OnceLock, PoisonError},
+    sync::{
+        Mutex, MutexGuard, OnceLock, PoisonError,
+        atomic::{AtomicU64, Ordering},
+    },
 };
 
 use navarch_fleet::FleetState;
 
 use crate::liveness::{interval_hint_ms, timeout_ms};
 
-/// Tracks whether the leader is refusing connections because of its connection limit or overload.
-/// If so, a node may be missing heartbeats only because its connection was refused.
+/// Tracks whether a replica is refusing connections or deferring registrations. If so, an agent may
+/// be silent only because it was turned away.
 #[derive(Default)]
 pub struct RefusedConnections {
     counter: OnceLock<Box<dyn Fn() -> u64 + Send + Sync + RefUnwindSafe + UnwindSafe>>,
+    deferrals: AtomicU64,
+    elsewhere: AtomicU64,
     last: Mutex<Reading>,
 }
 
 #[derive(Debug, Default)]
 struct Reading {
     total: u64,
-    /// When the count of refused connections was last seen to change, or `None` if it has not
-    /// changed in this leader session.
+    /// When the count of refused connections was last seen to rise, or `None` if it has not
+    /// risen in this leader session.
     increased_ms: Option<u64>,
 }
 
@@ -34,14 +39,30 @@ impl RefusedConnections {
         let _ = self.counter.set(Box::new(counter));
     }
 
-    /// Returns whether a connection was refused within the heartbeat timeout. A refusal counts as
+    /// Counts a registration that this replica has deferred.
+    pub fn record_deferral(&self) {
+        self.deferrals.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Returns how many connections and registrations this replica has turned away.
+    pub fn here(&self) -> u64 {
+        self.counter.get().map_or(0, |counter| counter()) + self.deferrals.load(Ordering::Relaxed)
+    }
+
+    /// Sets the sum of [`RefusedConnections::here`] over the other replicas.
+    pub fn set_elsewhere(&self, total: u64) {
+        self.elsewhere.store(total, Ordering::Relaxed);
+    }
+
+    /// Returns whether a client was turned away within the heartbeat timeout. A refusal counts as
     /// having occurred at the first call that observes it.
     pub fn any_recent(&self, fleet: &FleetState, now_ms: u64) -> bool {
         let settings = fleet.settings();
         let window_ms = timeout_ms(settings, interval_hint_ms(settings, fleet.node_count()));
         let (mut last, total) = (self.lock(), self.total());
-        if total != last.total {
-            *last = Reading { total, increased_ms: Some(now_ms) };
+        // The total falls when another replica restarts.
+        if std::mem::replace(&mut last.total, total) < total {
+            last.increased_ms = Some(now_ms);
         }
         last.increased_ms.is_some_and(|at_ms| now_ms < at_ms.saturating_add(window_ms))
     }
@@ -53,7 +74,7 @@ impl RefusedConnections {
     }
 
     fn total(&self) -> u64 {
-        self.counter.get().map_or(0, |counter| counter())
+        self.here().saturating_add(self.elsewhere.load(Ordering::Relaxed))
     }
 
     fn lock(&self) -> MutexGuard<'_, Reading> {

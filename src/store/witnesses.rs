@@ -4,13 +4,14 @@
 use std::{
     collections::BTreeMap,
     fmt,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex},
 };
 
 use navarch_fleet::{
     AgentTestimony, Cause, FleetState, LogTime, Node, NodeNumber, Observed, Occupancy,
     SchedulingState, Testimony,
 };
+use navarch_host::lock;
 use navarch_proto::api::GpuProcesses;
 
 use crate::liveness::Liveness;
@@ -117,8 +118,4 @@ impl fmt::Debug for Witnesses {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         formatter.write_str("Witnesses")
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

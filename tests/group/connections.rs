@@ -1,11 +1,19 @@
+use std::sync::Arc;
+
+use futures::{StreamExt as _, stream::FuturesUnordered};
 use navarch::client::{
-    CallOptions,
+    Balance, CallOptions, Client, ClientOptions,
     rpc::{GetFleetStatus, RegisterNode},
 };
-use navarch_chaos::{proc::Group, until};
+use navarch_chaos::{
+    Host,
+    proc::{Group, GroupOptions, Security},
+    until,
+};
 use navarch_proto::api;
 use rustix::process::{Pid, Resource, Rlimit, prlimit};
 use tokio::net::TcpStream;
+use tonic::Code;
 
 use crate::group::{LIMIT, Turn, group};
 
@@ -18,7 +26,7 @@ const SNAPSHOT_EVERY: u64 = 20;
 async fn connection_limit_reserves_file_descriptors_for_snapshots() {
     let turn = Turn::take().await;
     let host = &turn.host;
-    let options = navarch_chaos::proc::GroupOptions { replicas: 1, ..group() };
+    let options = GroupOptions { replicas: 1, ..group() };
     let mut group = Group::prepare(host, options).unwrap();
     group.set_snapshot_every(0, Some(SNAPSHOT_EVERY)).unwrap();
     group.start_replica(0).unwrap();
@@ -53,4 +61,75 @@ async fn connection_limit_reserves_file_descriptors_for_snapshots() {
     assert!(log.contains("limit=300"), "{log}");
     assert!(!log.contains("Too many open files"), "{log}");
     group.check_running().unwrap();
+}
+
+fn agent_options(host: &Host) -> ClientOptions {
+    let options = ClientOptions::new(host.clock.clone(), Arc::clone(&host.spawner));
+    ClientOptions { balance: Balance::Sticky, keepalive: LIMIT, ..options }
+}
+
+#[tokio::test]
+async fn agents_are_asked_to_retry_later_while_earlier_registrations_are_stuck() {
+    let turn = Turn::take().await;
+    let group = Group::start(&turn.host, group()).await.unwrap();
+    let follower = (group.leader(LIMIT).await.unwrap() + 1) % 3;
+    let others = || (0..3).filter(|index| *index != follower);
+    let agent =
+        Client::new(&group.addresses()[follower..=follower], agent_options(&turn.host)).unwrap();
+    let register = async |number: u32| {
+        let node = api::RegisterNodeRequest { node_id: format!("n{number}"), ..Default::default() };
+        agent.call::<RegisterNode>(node, &CallOptions::within(LIMIT)).await
+    };
+    register(0).await.unwrap();
+    others().for_each(|index| group.pause(index).unwrap());
+    let mut calls: FuturesUnordered<_> = (1..50).map(&register).collect();
+    let deferred = calls.next().await.unwrap().unwrap_err();
+    assert_eq!(deferred.code(), Code::ResourceExhausted, "{deferred}");
+    assert!(deferred.retry_after().is_some());
+    drop(calls);
+    others().for_each(|index| group.resume(index).unwrap());
+    let admitted = until(&turn.host, "a registration", LIMIT, || async {
+        register(50).await.map_err(|error| error.to_string())
+    });
+    admitted.await.unwrap();
+}
+
+#[tokio::test]
+async fn full_follower_defers_new_agents_serves_operators_and_pauses_lost_node_detection() {
+    let (turn, directory) = (Turn::take().await, tempfile::tempdir().unwrap());
+    let security = Security::create(&group().program, directory.path().join("tls")).await.unwrap();
+    let options = GroupOptions { security: Some(security), ..group() };
+    let group = Group::start(&turn.host, options).await.unwrap();
+    let follower = (group.leader(LIMIT).await.unwrap() + 1) % 3;
+    let process = Pid::from_raw(group.process_id(follower).unwrap().try_into().unwrap());
+    let files = Rlimit { current: Some(OPEN_FILES), maximum: Some(OPEN_FILES) };
+    prlimit(Some(process.unwrap()), Resource::Nofile, files).unwrap();
+    let client = |balance| {
+        let ca_file = Some(directory.path().join("tls/ca.pem"));
+        let options = ClientOptions { ca_file, balance, ..agent_options(&turn.host) };
+        Client::new(&group.addresses()[follower..=follower], options).unwrap()
+    };
+
+    // These clients have no token, but each keeps its connection.
+    let (mut agents, options) = (Vec::new(), CallOptions::within(LIMIT));
+    let refused = loop {
+        let agent = client(Balance::Sticky);
+        let error = agent.call::<RegisterNode>(Default::default(), &options).await.unwrap_err();
+        if error.code() == Code::ResourceExhausted || agents.len() > 300 {
+            break error;
+        }
+        agents.push(agent);
+    };
+    assert!(
+        refused.to_string().contains("overloaded") && refused.retry_after().is_some(),
+        "{refused}"
+    );
+    assert!(client(Balance::EachCall).find_ready_replica(LIMIT).await);
+    let operator = group.client_of((follower + 1) % 3);
+    let paused = until(&turn.host, "the pause in the leader's status", LIMIT, || async {
+        let status = operator.call::<GetFleetStatus>(Default::default(), &options).await;
+        let reasons = status.unwrap().message.breakers.concat();
+        reasons.contains("lost-node detection is paused").then_some(()).ok_or(reasons)
+    });
+    paused.await.unwrap();
 }

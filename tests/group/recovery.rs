@@ -16,6 +16,7 @@ use navarch_cluster::{
     ReplicaParts, StateMachine, StateSnapshot,
 };
 use navarch_proto::api;
+use navarch_store::FleetMachine;
 use prost::bytes::Bytes;
 
 use crate::group::{LIMIT, Turn, command_line::run, group};
@@ -88,25 +89,37 @@ impl RelayHandler for Lenient {
     }
 }
 
+fn config_of(group: &Group, index: usize) -> ReplicaConfig {
+    let mut config =
+        ReplicaConfig::new(group.name(index), group.data_dir(index), group.peer_address(index));
+    (config.timings.election_min, config.timings.election_max) =
+        (Duration::from_secs(1), Duration::from_secs(2));
+    config.timings.state_check = Duration::from_secs(3_600);
+    config
+}
+
+async fn start_in_process(
+    host: &Host,
+    config: ReplicaConfig,
+    state_machine: Box<dyn StateMachine>,
+) -> Replica {
+    let parts = ReplicaParts {
+        state_machine,
+        relay_handler: Arc::new(Lenient),
+        clock: host.clock.clone(),
+        timers: host.clock.clone(),
+        spawner: Arc::clone(&host.spawner),
+        network: Arc::clone(&host.network),
+        fatal: FatalHook::new(|fault| panic!("{fault}")),
+    };
+    Replica::start(config, parts).await.unwrap()
+}
+
 /// Commits an entry that is not a proposal to the logs of the stopped group. Returns its index.
 async fn plant_entry(host: &Host, group: &Group) -> u64 {
     let mut replicas = Vec::new();
     for index in 0..group.len() {
-        let mut config =
-            ReplicaConfig::new(group.name(index), group.data_dir(index), group.peer_address(index));
-        (config.timings.election_min, config.timings.election_max) =
-            (Duration::from_secs(1), Duration::from_secs(2));
-        config.timings.state_check = Duration::from_secs(3_600);
-        let parts = ReplicaParts {
-            state_machine: Box::new(Lenient),
-            relay_handler: Arc::new(Lenient),
-            clock: host.clock.clone(),
-            timers: host.clock.clone(),
-            spawner: Arc::clone(&host.spawner),
-            network: Arc::clone(&host.network),
-            fatal: FatalHook::new(|fault| panic!("{fault}")),
-        };
-        replicas.push(Replica::start(config, parts).await.unwrap());
+        replicas.push(start_in_process(host, config_of(group, index), Box::new(Lenient)).await);
     }
     let leader = until(host, "a leader", LIMIT, || async {
         replicas.iter().find(|one| one.leadership().borrow().local).ok_or("none".to_owned())
@@ -233,4 +246,93 @@ async fn wiped_replica_rejoins_by_itself_and_the_leader_logs_faults_of_replicas_
     group.kill(leader).await.unwrap();
     register(&group.client_of(wiped), "b").await;
     assert_eq!(node_ids(&group.client_of(wiped)).await, ["a", "b"]);
+}
+
+/// The real state machine on faulty memory, which reads `node-b` as `node-c`.
+struct FlippedBit(FleetMachine);
+
+impl StateMachine for FlippedBit {
+    fn apply(&mut self, index: u64, payload: &[u8]) -> Result<Bytes, ApplyFault> {
+        let mut payload = payload.to_vec();
+        while let Some(at) = payload.windows(6).position(|part| part == b"node-b") {
+            payload[at + 5] ^= 1;
+        }
+        self.0.apply(index, &payload)
+    }
+
+    fn batch_applied(&mut self, index: u64) {
+        self.0.batch_applied(index);
+    }
+
+    fn image(&self) -> Box<dyn StateSnapshot> {
+        self.0.image()
+    }
+
+    fn install(&mut self, index: u64, reader: &mut dyn io::Read) -> Result<(), InstallError> {
+        self.0.install(index, reader)
+    }
+}
+
+#[tokio::test]
+async fn replica_with_one_wrong_bit_in_its_state_is_found_and_stops_serving() {
+    let turn = Turn::take().await;
+    let host = &turn.host;
+    let mut group = Group::start(host, group()).await.unwrap();
+    register(&group.client().unwrap(), "node-b").await;
+    group.terminate(2).await.unwrap();
+    let mut config = config_of(&group, 2);
+    config.limits.snapshot_every = 1;
+    let faulty = start_in_process(host, config, Box::new(FlippedBit(FleetMachine::new().0))).await;
+    register(&group.client_of(0), "node-a").await;
+    let index = faulty.read_index(host.clock.now() + LIMIT).await.unwrap();
+    let saved = until(host, "a snapshot", LIMIT, || async {
+        (faulty.status().snapshot >= index).then_some(()).ok_or(String::new())
+    });
+    saved.await.unwrap();
+    faulty.shutdown().await;
+    let save = format!("snapshot save {0}.snapshot --data-dir {0}", group.data_dir(2).display());
+    let unlocked = until(host, "the stopped directory", LIMIT, || async {
+        let (code, text) = run(group.address(0), &save);
+        if code == 0 { Ok(()) } else { Err(text) }
+    });
+    unlocked.await.unwrap();
+
+    group.start_replica(2).unwrap();
+    let found = until(host, "the comparison of the states", Duration::from_mins(3), || async {
+        host.clock.sleep(Duration::from_secs(1)).await;
+        let (_, text) = run(group.address(0), "status");
+        if text.contains("r3 is unhealthy: its state") { Ok(()) } else { Err(text) }
+    });
+    found.await.unwrap();
+    assert_prints(group.address(2), "list --timeout 2s", 4, "unhealthy");
+    assert_eq!(node_ids(&group.client().unwrap()).await, ["node-a", "node-b"]);
+}
+
+#[tokio::test]
+async fn group_that_is_restored_at_new_addresses_stops_the_old_one_unless_it_was_forced() {
+    let turn = Turn::take().await;
+    let (host, alone) = (&turn.host, || GroupOptions { replicas: 1, ..group() });
+    let mut old = Group::start(host, alone()).await.unwrap();
+    register(&old.client_of(0), "a").await;
+    let file = old.directory().join("old.snapshot").display().to_string();
+    assert_prints(old.address(0), &format!("snapshot save {file}"), 0, "1 node");
+    let restore = async |flags: &str| {
+        let mut new = Group::prepare(host, alone()).unwrap();
+        let config = new.directory().join("r1.yaml");
+        let line = format!("snapshot restore {file} --config {} {flags}", config.display());
+        assert_prints(new.address(0), &line, 0, "created group");
+        new.restart_and_wait(0, LIMIT).await.unwrap();
+        new
+    };
+
+    let _trial = restore("--yes-take-over --force").await;
+    host.clock.sleep(Duration::from_secs(2)).await;
+    register(&old.client_of(0), "b").await;
+
+    old.kill(0).await.unwrap();
+    let new = restore("--yes-take-over").await;
+    old.start_replica(0).unwrap();
+    wait_for_log(host, &old, 0, &["superseded", new.peer_address(0)]).await;
+    assert_prints(old.address(0), "cordon a --timeout 2s", 4, "superseded");
+    assert_eq!(node_ids(&new.client_of(0)).await, ["a"]);
 }

@@ -7,7 +7,7 @@ use navarch_proto::peer;
 use openraft::{Instant as _, async_runtime::watch::WatchReceiver as _};
 use tonic::{Code, Status};
 
-use super::{Failures, Newcomer, own_report, store_id};
+use super::{Failures, Newcomer, own_report, restores, store_id};
 use crate::{
     context::Context,
     levels::decode_build,
@@ -43,7 +43,7 @@ pub(crate) async fn check_all(context: &Context) -> Vec<CheckResult> {
             record_vitals(context, id, answer.as_ref().ok(), sent);
             record_health(context, id, &info, answer.as_ref().ok(), sent);
             if answer.as_ref().is_err_and(is_from_other_group) {
-                look_for_successor(context, &info).await;
+                restores::look_for_successor(context, &info.address).await;
             }
             (id, info, answer.map_err(|status| crate::tls::describe(&status)))
         }
@@ -54,6 +54,7 @@ pub(crate) async fn check_all(context: &Context) -> Vec<CheckResult> {
 /// Records what another member's check contains. Reports travel in both directions, so that they
 /// arrive even if only one of the two replicas can call the other.
 pub(crate) fn receive_check(context: &Arc<Context>, request: &peer::HelloRequest) {
+    restores::learn(context, request.restored.as_ref(), &request.restored_at);
     let (Some(from), Some(report)) = (&request.from, &request.health) else { return };
     let is_member = context.running().is_some_and(|own| own.identity.cluster_id == from.cluster_id)
         && context.member(from.replica_id).is_some_and(|info| info.store_id == from.store_id);
@@ -130,20 +131,4 @@ fn has_raft_contact(context: &Context, id: u64) -> bool {
 
 fn is_from_other_group(status: &Status) -> bool {
     status.code() == Code::FailedPrecondition
-}
-
-/// Marks this group as superseded if a later restore of its data runs at a member's address. Other
-/// addresses do not count, so that a trial restore elsewhere stops nothing.
-async fn look_for_successor(context: &Context, info: &ReplicaInfo) {
-    // A replica rejects callers from another group, but answers a caller that names no group.
-    let hello = send_hello_request(context, &info.address, peer::HelloRequest::default()).await;
-    let theirs = hello.ok().and_then(|hello| hello.lineage);
-    if theirs.zip(context.health.lineage()).is_some_and(|(theirs, own)| theirs.supersedes(&own)) {
-        let reason = format!(
-            "its group is superseded: a group that was restored from a snapshot runs at {}; stop \
-             this replica, and add it to that group with an empty data directory",
-            info.address
-        );
-        context.health.superseded.set(&reason, &*context.raft_tasks);
-    }
 }

@@ -8,6 +8,7 @@
 //! | `verdict` | [`ReplicaState`]: the one definition of health |
 //! | `monitor` | the loop that runs the checks, and makes an unhealthy leader resign |
 //! | `log` | log lines about changes, with rate limits |
+//! | `restores` | how a group learns that a restored group has replaced it |
 //! | `marker` | problems that outlast a restart |
 
 mod check;
@@ -15,13 +16,17 @@ mod log;
 mod marker;
 mod monitor;
 mod own;
+mod restores;
 mod verdict;
 
 use std::{
     collections::BTreeMap,
     error::Error as _,
     path::Path,
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::{
+        Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicU64, Ordering},
+    },
     time::Duration,
 };
 
@@ -30,13 +35,13 @@ use navarch_proto::peer;
 use tonic::Status;
 
 use self::marker::Marker;
-pub use self::verdict::ReplicaState;
 pub(crate) use self::{
     check::{check_all, receive_check},
     monitor::monitor,
     own::{own_problem, own_report},
     verdict::{MAX_MISSING_ENTRIES, assess},
 };
+pub use self::{restores::record_former_replicas, verdict::ReplicaState};
 
 /// How long a peer's report counts. It covers a round of checks that waits for a timeout.
 const REPORT_LIFETIME: Duration = Duration::from_secs(4);
@@ -45,6 +50,8 @@ const REPORT_LIFETIME: Duration = Duration::from_secs(4);
 pub(crate) struct Health {
     peers: Mutex<BTreeMap<u64, PeerRecord>>,
     lineage: Mutex<Option<peer::Lineage>>,
+    /// The clients that this replica has turned away.
+    refusals: AtomicU64,
     /// Set once this replica's state has differed from that of a majority.
     pub(crate) diverged: Marker,
     /// Set once a restored group has replaced this replica's group.
@@ -92,6 +99,7 @@ impl Health {
         Self {
             peers: Mutex::default(),
             lineage: Mutex::default(),
+            refusals: AtomicU64::new(0),
             diverged: Marker::open(directory.join("diverged")),
             superseded: Marker::open(directory.join("superseded")),
         }
@@ -100,6 +108,13 @@ impl Health {
     /// Returns the report of peer `id`, if it is recent.
     pub(crate) fn report(&self, id: u64, now: Instant) -> Option<peer::HealthReport> {
         self.record(id).current_report(now).cloned()
+    }
+
+    pub(crate) fn exchange_refusals(&self, own: u64) -> u64 {
+        self.refusals.store(own, Ordering::Relaxed);
+        let peers = self.peers();
+        let reports = peers.values().filter_map(|record| record.report.as_ref());
+        reports.map(|(report, _)| report.refusals).fold(0, u64::saturating_add)
     }
 
     pub(crate) fn newcomer(&self, id: u64) -> Option<Newcomer> {

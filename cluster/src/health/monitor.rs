@@ -1,8 +1,11 @@
 use std::{sync::Arc, time::Duration};
 
+use futures::future::join;
+
 use super::{
     ReplicaState, check_all,
     log::HealthLog,
+    restores::announce,
     verdict::{sample_progress, successor},
 };
 use crate::{
@@ -40,7 +43,7 @@ pub(crate) async fn monitor(context: Arc<Context>, log: LogStore, proposer: Arc<
             context.clock.sleep(INTERVAL).await;
         }
     };
-    context.stop.run_until_cancelled(rounds).await;
+    context.stop.run_until_cancelled(join(rounds, announce(&context))).await;
 }
 
 /// Transfers leadership if this replica is an unhealthy leader and another replica would do better.

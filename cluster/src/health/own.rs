@@ -1,4 +1,4 @@
-use std::time::Duration;
+use std::{sync::atomic::Ordering, time::Duration};
 
 use navarch_proto::peer;
 
@@ -29,6 +29,7 @@ pub(crate) fn own_report(context: &Context) -> peer::HealthReport {
         sync_us: sync.as_micros().try_into().unwrap_or(u64::MAX),
         reachable: peers.iter().filter(|(_, one)| one.has_answered).map(|(id, _)| *id).collect(),
         uncallable_leader: leader.filter(is_uncallable).unwrap_or(0),
+        refusals: context.health.refusals.load(Ordering::Relaxed),
         state_hash,
         state_hash_index,
         superseded: context.health.superseded.get().unwrap_or_default().to_owned(),

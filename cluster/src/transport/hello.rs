@@ -55,7 +55,7 @@ pub(crate) fn answer_hello(
         && caller.cluster_id != identity.cluster_id
     {
         return Err(Status::failed_precondition(format!(
-            "this replica is in cluster {}, but the caller is in cluster {}",
+            "this replica is in group {}, but the caller is in group {}",
             identity.cluster_id, caller.cluster_id
         )));
     }

@@ -13,7 +13,7 @@ use futures::{
     future::{BoxFuture, ready},
 };
 use http::{HeaderMap, Request, Response, Uri, request::Parts};
-use navarch_host::Spawner;
+use navarch_host::{ClientKind, Spawner};
 use tokio::sync::oneshot;
 use tonic::{Code, Status, body::Body, service::Routes};
 use tower::{Service, ServiceExt as _};
@@ -25,6 +25,7 @@ use super::{
     grpc_timeout::parse_timeout,
     handler::{Handler, Unary, UnaryResponse},
     hint::LeaderHint,
+    overload::admit,
     routes::{self, Route, RouteTarget},
 };
 use crate::{
@@ -102,6 +103,7 @@ impl Inner {
         uri: Uri,
         body: Body,
         context: CallContext,
+        is_from_agent: bool,
     ) -> Result<Pending<Response<Body>>, Status> {
         let frame = frame::read_request(body).await?;
         let checked = self.api.store.require_level((route.level)(&frame)).await;
@@ -124,14 +126,17 @@ impl Inner {
             }
             Handler::Unary(handler) => {
                 let call = UnaryCall { uri, route, handler, frame, context };
-                self.answer(call).map_ok(frame::response).inspect(record).boxed()
+                self.answer(call, is_from_agent).map_ok(frame::response).inspect(record).boxed()
             }
         })
     }
 
-    fn answer(self: Arc<Self>, call: UnaryCall) -> Pending<UnaryResponse> {
+    fn answer(self: Arc<Self>, call: UnaryCall, is_from_agent: bool) -> Pending<UnaryResponse> {
         match call.route.target {
-            RouteTarget::Leader => async move { self.forward(call).await }.boxed(),
+            RouteTarget::Leader if is_from_agent && call.route.registers() => {
+                async move { self.register(call).await }.boxed()
+            }
+            RouteTarget::Leader => async move { forward_to_leader(&self, call).await }.boxed(),
             RouteTarget::LeaderIfAny if self.should_try_leader(&call.context) => {
                 async move { self.forward_or_handle(call).await }.boxed()
             }
@@ -151,13 +156,14 @@ impl Inner {
         Ok(CallContext { deadline: self.api.clock().now() + timeout, ..context })
     }
 
-    async fn forward(&self, call: UnaryCall) -> Result<UnaryResponse, Status> {
-        let registers = call.route.registers() && call.context.principal.role().is_none();
+    async fn register(&self, call: UnaryCall) -> Result<UnaryResponse, Status> {
+        let place = admit(&self.api, &call.context).await?;
         let handled = forward_to_leader(self, call).await?;
-        if registers {
-            // Wait for this replica to apply the registration, because the node's next call may
-            // arrive here with its new secret.
-            self.catch_up(handled.index).await;
+        // Wait for this replica to apply the registration, because the node's next call may arrive
+        // here with its new secret.
+        self.catch_up(handled.index).await;
+        if let Some(place) = place {
+            place.succeeded();
         }
         Ok(handled)
     }
@@ -251,8 +257,12 @@ impl Service<Request<axum::body::Body>> for Dispatcher {
         let eligible = require_eligible(&inner.api, &route, context.consistency, &headers);
         match eligible.and_then(|()| inner.with_deadline(context, &headers)) {
             Ok(context) => {
-                let started =
-                    Arc::clone(&inner).start(route, uri, Body::new(body), context).boxed();
+                // Without authentication, every caller has an operator's role.
+                let is_from_agent = context.principal.role().is_none()
+                    || headers.contains_key(ClientKind::NEW_AGENT_HEADER);
+                let started = Arc::clone(&inner)
+                    .start(route, uri, Body::new(body), context, is_from_agent)
+                    .boxed();
                 started.try_flatten().map(move |outcome| Ok(inner.finish(outcome))).boxed()
             }
             Err(status) => ready(Ok(inner.finish(Err(status)))).boxed(),

@@ -1,6 +1,7 @@
 //! Routes a call to its handler, on this replica or on the leader, and tracks the calls that wait
 //! or are rate limited.
 
+pub(crate) mod admission;
 pub(crate) mod deliveries;
 pub(crate) mod dispatcher;
 pub(crate) mod eligibility;
@@ -9,6 +10,7 @@ pub(crate) mod frame;
 pub(crate) mod grpc_timeout;
 pub(crate) mod handler;
 pub(crate) mod hint;
+pub(crate) mod overload;
 pub(crate) mod propose_at_leader;
 pub(crate) mod registration_limiter;
 pub(crate) mod relay;

@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use super::{
-    deliveries::DeliveryRecorder, eligibility::RestoredHeader,
+    admission::Admission, deliveries::DeliveryRecorder, eligibility::RestoredHeader,
     registration_limiter::RegistrationLimiter, waiters::Waiters, watchers::Watchers,
 };
 use crate::agent::incomplete_registrations::IncompleteRegistrations;
@@ -14,6 +14,7 @@ pub(crate) struct DispatchState {
     pub(crate) watchers: Arc<Watchers>,
     pub(crate) restored: RestoredHeader,
     pub(crate) deliveries: DeliveryRecorder,
+    pub(crate) admission: Admission,
     pub(crate) registration_limiter: RegistrationLimiter,
     pub(crate) incomplete_registrations: IncompleteRegistrations,
 }

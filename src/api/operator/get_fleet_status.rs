@@ -88,13 +88,13 @@ fn provider_warnings(api: &Api, fleet: &FleetState) -> Vec<String> {
     providers.filter_map(|one| api.metrics.provider_calls.failure(&one.name)).collect()
 }
 
-/// Returns a warning that node loss detection is paused, if this replica is the leader and has
-/// recently refused connections.
+/// Returns a warning that node loss detection is paused, if this replica is the leader and any
+/// replica has recently turned clients away.
 fn refusals(api: &Api, fleet: &FleetState, now: LogTime) -> Option<String> {
     api.store.leadership_state().session()?;
     api.liveness.refused_connections().any_recent(fleet, now.as_ms()).then(|| {
-        "the leader recently refused connections, so lost-node detection is paused; if this \
-         persists, give it more CPU cores or raise its open file limit"
+        "a replica recently refused connections or deferred registrations, so lost-node detection \
+         is paused; if this persists, give the replicas more CPU cores or raise their open file limit"
             .to_owned()
     })
 }

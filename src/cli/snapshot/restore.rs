@@ -1,7 +1,9 @@
 use std::{collections::BTreeSet, path::PathBuf, time::Duration};
 
 use clap::Args;
-use navarch_cluster::{ReplicaConfig, RestoreError, SnapshotInfo, probe_peers, restore};
+use navarch_cluster::{
+    ReplicaConfig, RestoreError, SnapshotInfo, probe_peers, record_former_replicas, restore,
+};
 use navarch_fleet::FleetState;
 use navarch_server::{Options, cluster_config};
 use navarch_store::{RestoredFleet, read_saved};
@@ -62,12 +64,13 @@ impl RestoreArguments {
         }
         let wall_ms = invocation.clock.wall_ms();
         let (name, directory) = (config.name.clone(), config.data_dir.display().to_string());
+        // A forced restore may be a trial beside the running group, which must not stop that group.
+        let former =
+            (!self.force).then(|| info.replicas.iter().map(|one| one.address.clone()).collect());
         let group_id = blocking(move || {
             let adopting =
                 RestoredFleet::begin(fleet, &saved, wall_ms).map_err(|error| unusable(&error))?;
-            let index = adopting.index;
-            restore(&config, index, adopting.into_image().as_ref())
-                .map_err(|error| restore_failure(&error))
+            create_group(&config, adopting, former).map_err(|error| restore_failure(&error))
         });
         let group_id = group_id.await?;
         let text = format!("created group {group_id} with replica {name} in {directory}");
@@ -130,6 +133,19 @@ impl RestoreArguments {
              but two groups would then manage the same machines",
         ))
     }
+}
+
+/// Writes the new group's data directory, and returns the group's ID.
+fn create_group(
+    config: &ReplicaConfig,
+    fleet: RestoredFleet,
+    former_replicas: Option<Vec<String>>,
+) -> Result<String, RestoreError> {
+    let group_id = restore(config, fleet.index, fleet.into_image().as_ref())?;
+    if let Some(addresses) = former_replicas {
+        record_former_replicas(&config.data_dir, &addresses)?;
+    }
+    Ok(group_id)
 }
 
 /// Prints and returns the names of the tokens that the restored group accepts.

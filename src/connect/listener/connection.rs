@@ -3,12 +3,16 @@ use std::{io, pin::pin, sync::Arc};
 use futures::TryFutureExt as _;
 use hyper::{Request, body::Incoming, service::service_fn};
 use hyper_util::{rt::TokioIo, server::conn::auto};
-use navarch_host::{Clock, Spawner, Stream};
+use navarch_host::{ClientKind, Clock, Spawner, Stream};
 use tokio::{
     io::{AsyncReadExt as _, AsyncWriteExt as _},
     net::TcpStream,
 };
-use tokio_rustls::{TlsAcceptor, server::TlsStream};
+use tokio_rustls::{
+    LazyConfigAcceptor,
+    rustls::{ServerConfig, server::Acceptor},
+    server::TlsStream,
+};
 use tracing::debug;
 
 use super::{
@@ -37,7 +41,6 @@ pub(super) struct Connections {
     bridge: Bridge,
     clock: Clock,
     config: ListenerConfig,
-    tls: Option<TlsAcceptor>,
     handshakes: HandshakeQueue,
     http1: auto::Builder<SpawnerExecutor>,
     http2: auto::Builder<SpawnerExecutor>,
@@ -69,7 +72,6 @@ impl Connections {
             bridge,
             handshakes: HandshakeQueue::new(clock.clone(), counts),
             clock,
-            tls: config.tls.clone().map(TlsAcceptor::from),
             config,
             http1: builder.clone().http1_only(),
             http2: builder.http2_only(),
@@ -93,7 +95,7 @@ impl Connections {
     /// Performs the TLS handshake, if any, and reads the first bytes.
     async fn open(&self, stream: Stream) -> io::Result<(Stream, Opening)> {
         let (limit, timed_out) = (self.config.opening_timeout, |_| io::ErrorKind::TimedOut);
-        let mut stream = match (&self.tls, stream) {
+        let mut stream = match (&self.config.tls, stream) {
             (None, stream) => stream,
             (Some(tls), Stream::Tcp(stream)) => {
                 let accepted = self.clock.timeout(limit, accept_tls(tls, &self.handshakes, stream));
@@ -143,7 +145,7 @@ impl Connections {
 
 /// Performs the server side of a TLS handshake. A plaintext client gets an HTTP error response.
 async fn accept_tls(
-    tls: &TlsAcceptor,
+    tls: &Arc<ServerConfig>,
     queue: &HandshakeQueue,
     mut stream: TcpStream,
 ) -> io::Result<TlsStream<TcpStream>> {
@@ -157,6 +159,8 @@ async fn accept_tls(
         tokio::io::copy(&mut rest, &mut tokio::io::sink()).await?;
         return Err(io::Error::other("the client does not speak TLS"));
     }
-    queue.admit(&stream).await?;
-    tls.accept(stream).await
+    let mut started = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
+    let kind = ClientKind::offering(started.client_hello().alpn().into_iter().flatten());
+    queue.admit(kind, &mut started.io).await?;
+    started.into_stream(Arc::clone(tls)).await
 }

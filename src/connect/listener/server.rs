@@ -3,7 +3,7 @@ use std::{
     net::{Ipv4Addr, Ipv6Addr, SocketAddr},
     sync::{
         Arc,
-        atomic::{AtomicU64, Ordering},
+        atomic::{AtomicU64, AtomicUsize, Ordering},
     },
     time::Duration,
 };
@@ -28,6 +28,9 @@ const TOO_MANY: &str =
 /// The size of the semaphore that counts open connections. It is far above any connection limit,
 /// and within the semaphore's maximum on every platform.
 const PERMITS: u32 = u32::MAX >> 3;
+
+/// With TLS, one in this many connections is reserved for operators.
+const RESERVED_SHARE: usize = 64;
 
 /// A bound API port that is not serving connections yet.
 #[derive(Debug)]
@@ -54,18 +57,27 @@ pub struct ListenerCounts {
     accepted: AtomicU64,
     refused: AtomicU64,
     permits: Arc<Semaphore>,
+    /// The connection limit when the last client connected.
+    limit: AtomicUsize,
 }
 
 impl Default for ListenerCounts {
     fn default() -> Self {
         let permits = Arc::new(Semaphore::new(PERMITS as usize));
-        Self { accepted: AtomicU64::new(0), refused: AtomicU64::new(0), permits }
+        let limit = AtomicUsize::new(usize::MAX);
+        Self { accepted: AtomicU64::new(0), refused: AtomicU64::new(0), permits, limit }
     }
 }
 
 impl ListenerCounts {
     pub(super) fn record_refusal(&self) {
         self.refused.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Returns whether only the connections that are reserved for operators are left.
+    pub(super) fn is_nearly_full(&self) -> bool {
+        let limit = self.limit.load(Ordering::Relaxed);
+        self.open() > limit - limit / RESERVED_SHARE
     }
 
     /// Returns the total number of accepted connections.
@@ -153,6 +165,7 @@ impl Listener {
             workers: runtimes.into_iter().map(worker).collect(),
             counts: Arc::clone(&counts),
             limit,
+            has_reserve: config.tls.is_some(),
             cut_off: CancellationToken::new(),
         };
         info!(%address, "serving");
@@ -174,6 +187,8 @@ struct Acceptor {
     workers: Vec<Arc<Worker>>,
     counts: Arc<ListenerCounts>,
     limit: Limit,
+    /// Whether some connections are reserved for operators.
+    has_reserve: bool,
     cut_off: CancellationToken,
 }
 
@@ -183,7 +198,9 @@ impl Acceptor {
         loop {
             match port.accept().await {
                 Ok((stream, peer)) => {
-                    if !self.admit(stream, ClientAddress(peer.ip())) && clock.now() >= next_notice {
+                    let is_admitted = self.admit(stream, ClientAddress(peer.ip()));
+                    let is_full = !is_admitted || self.has_reserve && self.counts.is_nearly_full();
+                    if is_full && clock.now() >= next_notice {
                         let (limit, refused) = (self.limit.0(), self.counts.refused());
                         warn!(%peer, limit, refused, "{TOO_MANY}");
                         next_notice = clock.now() + REFUSAL_NOTICE;
@@ -203,9 +220,11 @@ impl Acceptor {
     /// limit is reached.
     fn admit(&self, stream: Stream, from: ClientAddress) -> bool {
         let permit = Arc::clone(&self.counts.permits).try_acquire_owned().ok();
+        let limit = self.limit.0().max(1);
+        self.counts.limit.store(limit, Ordering::Relaxed);
         // The connection limit is checked with `<=`, because the count of open connections already
         // includes the new one.
-        let Some(permit) = permit.filter(|_| self.counts.open() <= self.limit.0().max(1)) else {
+        let Some(permit) = permit.filter(|_| self.counts.open() <= limit) else {
             self.counts.record_refusal();
             return false;
         };

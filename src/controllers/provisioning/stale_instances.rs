@@ -21,6 +21,7 @@ use crate::{
 const NAME: &str = "stale-instances";
 /// Minimum interval between runs of the controller, even if a deadline is nearer.
 const SHORTEST_PERIOD_MS: u64 = 1_000;
+const OVERLOADED: &str = "the replicas have recently turned agents away";
 
 /// The controller that fails instances whose machine does not boot or whose agent does not
 /// register. The terminator then terminates them.
@@ -133,6 +134,7 @@ impl StaleInstances {
 
     fn plan(&self, fleet: &FleetState, now_ms: u64, report: &mut Report) -> Vec<Kind> {
         let mut steps = Vec::new();
+        let is_overloaded = self.liveness.refused_connections().any_recent(fleet, now_ms);
         for instance in fleet.instances_in_state(InstanceState::PendingRegistration) {
             match self.boot_watch.boot(instance) {
                 Boot::Running(_) if instance.booted_at.is_none() => {
@@ -149,6 +151,7 @@ impl StaleInstances {
             match denial
                 .map(|denial| denial.reason)
                 .or_else(|| self.in_use(fleet, instance, now_ms))
+                .or_else(|| is_overloaded.then(|| OVERLOADED.to_owned()))
             {
                 Some(why) => report.fail(format!(
                     "instance {id} has no registered agent, but is not terminated: {why}"

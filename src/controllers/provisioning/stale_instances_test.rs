@@ -147,3 +147,18 @@ async fn paused_pool_keeps_a_machine_whose_agent_has_not_registered() {
         assert_eq!(world.instance("i1").is_live(), paused);
     }
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn machine_is_not_failed_for_a_missing_agent_while_any_replica_turns_agents_away() {
+    let world = launched(pool("a", 0, 5), HIGHEST_LEVEL);
+    world.cloud().script_lookups([Some(MachineState::Running); 40]);
+    let mut controller = controller(&world);
+    // The other replica's count starts again when it restarts.
+    for refused in (1..=30).chain([0]) {
+        assert_eq!(world.instance("i1").state, InstanceState::PendingRegistration);
+        world.liveness.refused_connections().set_elsewhere(refused);
+        world.advance(100).await;
+        world.reconcile(&mut controller);
+    }
+    assert_eq!(world.instance("i1").state, InstanceState::Failed);
+}

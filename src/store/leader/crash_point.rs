@@ -2,7 +2,8 @@
 //!
 //! Crash points are disabled unless `NAVARCH_CRASH_POINTS` names a directory. Reaching a crash
 //! point creates the file `NAME.seen` there. If the file `NAME.armed` exists, the process deletes
-//! that file and kills itself with SIGKILL.
+//! that file and kills itself with SIGKILL. If the file `apply.panics` exists, applying a log entry
+//! that contains its text panics.
 
 use std::{
     collections::BTreeSet,
@@ -40,4 +41,12 @@ pub(super) fn pass(name: impl FnOnce() -> String) {
     {
         tracing::warn!(%error, point = name, "cannot write the crash point's marker file");
     }
+}
+
+/// Panics if a test has marked the log entry `payload` as one that exposes a bug.
+pub(crate) fn pass_entry(payload: &[u8]) {
+    let Some(folder) = &*FOLDER else { return };
+    let text = fs::read(folder.join("apply.panics")).unwrap_or_default();
+    let is_marked = !text.is_empty() && payload.windows(text.len()).any(|part| part == text);
+    assert!(!is_marked, "reached a crash point that a test enabled");
 }

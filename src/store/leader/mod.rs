@@ -11,7 +11,7 @@
 //! | `event_triggers` | wakes controllers when events of the subscribed kinds occur |
 
 mod controller;
-mod crash_point;
+pub(crate) mod crash_point;
 mod event_triggers;
 mod leader_session;
 mod report;

@@ -7,9 +7,10 @@ mod machine;
 mod reports;
 mod workloads;
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 
 use navarch_fleet::{FleetState, RolloutId};
+pub(crate) use navarch_host::lock;
 use navarch_proto::api::NodeStatus;
 
 pub(crate) use self::{
@@ -131,10 +132,6 @@ impl SharedWorld {
     pub(crate) fn lock(&self) -> MutexGuard<'_, World> {
         lock(&self.0)
     }
-}
-
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl World {

@@ -13,7 +13,7 @@ mod server;
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
@@ -21,7 +21,7 @@ use async_trait::async_trait;
 use futures::future::join_all;
 use navarch_config::SecretRules;
 use navarch_fleet::{FleetState, limits::MAX_POOLS};
-use navarch_host::{Clock, Environment, Spawner};
+use navarch_host::{Clock, Environment, Spawner, lock};
 use navarch_proto::fleet::PrometheusSpec;
 
 use self::{
@@ -150,10 +150,6 @@ fn query(spec: &PrometheusSpec, metric: Metric) -> &str {
         Metric::PendingJobs => &spec.pending_jobs_query,
         Metric::QueueDepth => &spec.queue_depth_query,
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Returns the latest result of a cached query, or a missing value if it is stale.
