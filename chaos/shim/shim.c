@@ -193,19 +193,23 @@ static uint32_t remember(int fd, off_t offset, size_t length, off_t size)
     return (uint32_t)done;
 }
 
-static void wait_us(int64_t us)
+/* Waits for as many microseconds as a lever says. A hung disk recovers when the lever is reset. */
+static void wait_us(int which)
 {
-    if (us <= 0) return;
-    struct timespec time = {us / 1000000, (us % 1000000) * 1000};
-    count(DELAYED);
-    syscall(SYS_nanosleep, &time, NULL);
+    const int64_t slice = 100000;
+    int64_t left;
+    for (int64_t waited = 0; (left = lever(which) - waited) > 0; waited += slice) {
+        struct timespec time = {0, (left < slice ? left : slice) * 1000};
+        if (waited == 0) count(DELAYED);
+        syscall(SYS_nanosleep, &time, NULL);
+    }
 }
 
 /* Returns -1 with errno set if write failures are being injected. */
 static int write_may(void)
 {
     int64_t error = lever(WRITE_ERROR);
-    wait_us(lever(WRITE_DELAY_US));
+    wait_us(WRITE_DELAY_US);
     if (!error) return 0;
     count(FAILED_WRITES);
     errno = (int)error;
@@ -277,7 +281,7 @@ static int sync_file(int fd, long call)
 {
     struct stat status;
     if (!is_ours_fd(fd, &status)) return (int)syscall(call, fd);
-    wait_us(lever(SYNC_DELAY_US));
+    wait_us(SYNC_DELAY_US);
     int64_t error = lever(SYNC_ERROR);
     if (error) {
         count(FAILED_SYNCS);

@@ -11,6 +11,7 @@
 //! | [`checkers`] | generic consistency checks for registers, sets, event logs and replica states |
 //! | [`evidence`] | the data that a run collects for invariant checks |
 //! | [`invariants`] | safety properties, one per file, shared by all test layers |
+//! | `trial` | the invariants about a replica that half works |
 //! | [`sim`] | the real control plane in simulated time |
 //! | [`mutants`] | planted bugs, and the invariant that must detect each |
 //! | [`scenario`] | runs and checks scenario files that combine faults |
@@ -49,6 +50,7 @@ pub mod shim;
 pub mod sim;
 mod stand_in;
 pub mod strace;
+mod trial;
 mod wait;
 
 pub use error::ChaosError;

@@ -10,7 +10,9 @@ use super::{
     clock::ClockJump,
     cloud::CloudApiFault,
     crash_point::CrashPoint,
+    directory::{Directory, DirectoryFault},
     disk::{Disk, DiskFault},
+    firewall::Firewall,
     flipped_bit::FlippedBit,
     kill::Kill,
     membership::{MembershipChange, WipedReplica},
@@ -34,6 +36,7 @@ pub fn all() -> Vec<Box<dyn Fault>> {
     let mut all = processes();
     all.extend(network());
     all.extend(machines());
+    all.extend([KillTarget::Leader, KillTarget::Follower].into_iter().flat_map(partial));
     all.extend(cloud());
     all
 }
@@ -97,7 +100,7 @@ fn machines() -> Vec<Box<dyn Fault>> {
         Box::new(DiskFault::new(Disk::SyncError, KillTarget::Follower)),
         Box::new(DiskFault::new(Disk::Full, KillTarget::Leader)),
         Box::new(DiskFault::new(Disk::Full, KillTarget::Follower)),
-        Box::new(DiskFault::new(Disk::Slow, KillTarget::Leader)),
+        Box::new(DiskFault::new(Disk::VerySlow, KillTarget::All)),
         Box::new(PowerLoss::torn_tail()),
         Box::new(FlippedBit::default()),
         Box::new(PowerLoss::new("power-loss-one", PowerLossTarget::One)),
@@ -106,6 +109,18 @@ fn machines() -> Vec<Box<dyn Fault>> {
         Box::new(ClockJump::new("clock-forward", HOUR_MS, 0)),
         Box::new(ClockJump::new("clock-back", -HOUR_MS, 0)),
         Box::new(ClockJump::new("clock-strobe", HOUR_MS, 50)),
+    ]
+}
+
+/// Returns the faults with which one replica half works.
+fn partial(target: KillTarget) -> Vec<Box<dyn Fault>> {
+    vec![
+        Box::new(DiskFault::new(Disk::Slow, target)),
+        Box::new(DiskFault::new(Disk::Hung, target)),
+        Box::new(Firewall::blocking(target)),
+        Box::new(Firewall::dropping_large_packets(target)),
+        Box::new(DirectoryFault::new(Directory::Deleted, target)),
+        Box::new(DirectoryFault::new(Directory::Outdated, target)),
     ]
 }
 

@@ -21,25 +21,31 @@ pub(super) enum Disk {
     Full,
     /// Syncs and writes are delayed.
     Slow,
+    /// Syncs take longer than an election timeout.
+    VerySlow,
+    /// Syncs do not end.
+    Hung,
 }
 
-/// Injects a disk fault into one replica.
+/// Injects a disk fault into replicas.
 pub(super) struct DiskFault {
     disk: Disk,
     target: KillTarget,
-    affected: Option<(usize, u64)>,
+    /// Each affected replica, and its counter before the fault.
+    affected: Vec<(usize, u64)>,
 }
 
 impl DiskFault {
-    /// Creates a disk fault that targets the leader or a follower.
     pub(super) fn new(disk: Disk, target: KillTarget) -> Self {
-        Self { disk, target, affected: None }
+        Self { disk, target, affected: Vec::new() }
     }
 
     fn switches(&self) -> &'static [(FaultSwitch, i64)] {
         match self.disk {
             Disk::SyncError => &[(FaultSwitch::SyncError, EIO)],
             Disk::Full => &[(FaultSwitch::WriteError, ENOSPC)],
+            Disk::VerySlow => &[(FaultSwitch::SyncDelayUs, 450_000)],
+            Disk::Hung => &[(FaultSwitch::SyncDelayUs, i64::MAX)],
             Disk::Slow => {
                 &[(FaultSwitch::SyncDelayUs, 150_000), (FaultSwitch::WriteDelayUs, 2_000)]
             }
@@ -50,7 +56,7 @@ impl DiskFault {
         match self.disk {
             Disk::SyncError => Counter::FailedSyncs,
             Disk::Full => Counter::FailedWrites,
-            Disk::Slow => Counter::Delayed,
+            Disk::Slow | Disk::VerySlow | Disk::Hung => Counter::Delayed,
         }
     }
 }
@@ -62,36 +68,42 @@ impl Fault for DiskFault {
             Disk::SyncError => "fsync-error",
             Disk::Full => "full-disk",
             Disk::Slow => "slow-disk",
+            Disk::VerySlow => "very-slow-disk",
+            Disk::Hung => "hung-disk",
         };
         format!("{disk}-{}", self.target.word())
     }
 
     async fn inject(&mut self, cluster: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
-        let Some(&victim) = self.target.of(cluster).await?.first() else {
+        let victims = self.target.of(cluster).await?;
+        let Some(&first) = victims.first() else {
             return Ok(InjectOutcome::Skipped("no target replica is running".to_owned()));
         };
-        if let Err(why) = cluster.controls(victim) {
+        if let Err(why) = cluster.controls(first) {
             return Ok(InjectOutcome::Skipped(why));
         }
-        self.affected = Some((victim, cluster.count(victim, self.counter())?));
-        cluster.set_switches(victim, self.switches())?;
-        Ok(InjectOutcome::Injected(cluster.names(&[victim])))
+        for &victim in &victims {
+            self.affected.push((victim, cluster.count(victim, self.counter())?));
+            cluster.set_switches(victim, self.switches())?;
+        }
+        Ok(InjectOutcome::Injected(cluster.names(&victims)))
     }
 
     async fn heal(&mut self, cluster: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
-        let Some((victim, before)) = self.affected.take() else {
-            return Ok(EffectCheck::No("a disk fault being injected into a replica".to_owned()));
-        };
-        cluster.group.check_exited(victim);
-        let ended = cluster.group.process_id(victim).is_none();
-        let was_hit = cluster.count(victim, self.counter())? > before;
         let off: Vec<_> = self.switches().iter().map(|&(switch, _)| (switch, 0)).collect();
-        cluster.set_switches(victim, &off)?;
-        if self.disk == Disk::SyncError && was_hit && !ended {
-            let name = cluster.group.name(victim).to_owned();
-            cluster.violations.push(format!("{name} kept running after a log sync failed"));
+        let mut any_hit = false;
+        for (victim, before) in std::mem::take(&mut self.affected) {
+            cluster.group.check_exited(victim);
+            let ended = cluster.group.process_id(victim).is_none();
+            let was_hit = cluster.count(victim, self.counter())? > before;
+            cluster.set_switches(victim, &off)?;
+            if self.disk == Disk::SyncError && was_hit && !ended {
+                let name = cluster.group.name(victim).to_owned();
+                cluster.violations.push(format!("{name} kept running after a log sync failed"));
+            }
+            cluster.revive(&[victim])?;
+            any_hit |= was_hit;
         }
-        cluster.revive(&[victim])?;
-        Ok(EffectCheck::when(was_hit, "any disk operation being affected by the injected fault"))
+        Ok(EffectCheck::when(any_hit, "any disk operation being affected by the injected fault"))
     }
 }

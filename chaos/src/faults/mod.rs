@@ -6,8 +6,8 @@
 //! | [`TestCluster`] (`test_cluster`) | the cluster that faults act on |
 //! | [`catalog`] | all faults by name |
 //! | `kill`, `pause`, `restart`, `upgrade`, `membership`, `crash_point` | process faults |
-//! | `partition` | network faults |
-//! | `disk`, `power`, `flipped_bit` | disk faults |
+//! | `partition`, `firewall` | network faults |
+//! | `disk`, `directory`, `power`, `flipped_bit` | disk faults |
 //! | `clock` | clock faults |
 //! | `cloud`, `changed_launch_request` | fake cloud faults |
 //! | `snapshots` | frequent snapshots |
@@ -22,8 +22,10 @@ mod changed_launch_request;
 mod clock;
 mod cloud;
 mod crash_point;
+mod directory;
 mod disk;
 mod fault;
+mod firewall;
 mod flipped_bit;
 mod kill;
 mod membership;

@@ -10,6 +10,7 @@
 //! | [`Proxy`], [`Exchange`] (`proxy`) | a proxy that drops responses, blocks traffic and inspects calls |
 //! | [`links`] | proxies between all processes that block or delay traffic per direction |
 //! | `network`, `membership` | a group's proxies; adding and removing replicas |
+//! | `cpu_limit` | a limit on the CPU time of a process |
 //! | `replica_paths` | a replica's ports, files and configuration |
 //! | [`Security`] (`security`) | the certificates and tokens of a group with TLS |
 //! | [`http`] | a minimal HTTP client for probes |
@@ -17,6 +18,7 @@
 
 mod agents;
 mod cloud_api;
+mod cpu_limit;
 mod group;
 pub mod http;
 pub mod links;
@@ -33,6 +35,7 @@ mod watch;
 
 pub use agents::{Agent, Agents};
 pub use cloud_api::CloudApi;
+pub(crate) use cpu_limit::CpuLimit;
 pub use group::Group;
 pub use options::{FleetFile, GroupOptions};
 pub use ports::{free_base_port, free_ports};

@@ -81,6 +81,16 @@ impl Group {
         Ok(Client::new(addresses, options)?)
     }
 
+    /// Returns the group's `navarch` binary as a command with an operator's settings.
+    pub(crate) fn command_line(&self) -> Command {
+        let mut command = Command::new(&self.options.program);
+        command.arg("--server").arg(self.addresses().join(",")).kill_on_drop(true);
+        if let Some(security) = &self.options.security {
+            command.arg("--ca-file").arg(security.ca_file()).envs(security.environment());
+        }
+        command
+    }
+
     /// Sends a GET request for `path` to replica `index`, with the operator token if one is
     /// required.
     ///

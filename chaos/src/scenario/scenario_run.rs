@@ -18,6 +18,7 @@ use crate::{
     record::{FaultRecord, Injection, InvariantRecord, LoadPoint, RunRecord, Verdict},
     report::millis_of,
     runs::Build,
+    trial::Trial,
 };
 
 /// Timeout for all replicas to become ready after all faults are healed.
@@ -82,6 +83,14 @@ pub async fn perform(
     let mut run = Run { host: host.clone(), cluster, start: host.clock.now(), records, open };
     run.run_schedule(&Plan::of(scenario, seed).acts, scenario.length).await;
     let back = run.recover().await;
+    let trials = match (&workload, &scenario.load) {
+        (ScenarioLoad::Clients { workload, .. }, Some(load)) if back.is_ok() => {
+            let trial =
+                Trial::new(host, run.cluster.group.client()?, workload.history(), load.clients);
+            run.run_trials(&scenario.trials, trial).await?
+        }
+        _ => Vec::new(),
+    };
     let stopped = workload.stop().await;
     let mut performance = ScenarioRun {
         name: scenario.name.clone(),
@@ -92,6 +101,8 @@ pub async fn perform(
         ..ScenarioRun::default()
     };
     performance.judge(&mut run, back, stopped, scenario).await?;
+    performance.violations.extend(invariants::unmet(&trials));
+    performance.invariants.extend(trials);
     performance.faults = run.records;
     performance.require_an_injected_fault();
     performance.took_ms = millis_of(host.clock.now().since(started));
@@ -108,11 +119,39 @@ impl Run {
         for act in acts {
             self.heal_until(act.at).await;
             self.wait_for(act.at).await;
-            self.begin(act).await;
+            self.begin(&act.fault, act.until).await;
         }
         self.heal_until(length).await;
         self.wait_for(length).await;
         self.heal_until(Duration::MAX).await;
+    }
+
+    /// Runs `trial` with each of `faults`. Returns no results if all were skipped.
+    async fn run_trials(
+        &mut self,
+        faults: &[String],
+        mut trial: Trial,
+    ) -> Result<Vec<InvariantRecord>, ChaosError> {
+        let mut results = Vec::new();
+        for fault in faults {
+            self.begin(fault, Duration::ZERO).await;
+            let Some(open) = self.open.pop() else { continue };
+            let (victims, cluster) = (&self.records[open.record].targets, &mut self.cluster);
+            let mut crashed = None;
+            let crash = async {
+                let (leader, others) = cluster.leader_and_others().await?;
+                let is_healthy =
+                    |index: &usize| victims.iter().all(|name| name != cluster.group.name(*index));
+                let healthy = [leader].into_iter().chain(others).find(is_healthy);
+                cluster.group.kill(*crashed.insert(healthy.unwrap_or(leader))).await
+            };
+            trial.check(fault, crash).await?;
+            self.cluster.revive(crashed.as_slice())?;
+            self.heal(open).await;
+            trial.expect_recovery(fault).await;
+            results = trial.records().into();
+        }
+        Ok(results)
     }
 
     /// Heals every fault that is due by `limit`, each at its scheduled time.
@@ -139,10 +178,10 @@ impl Run {
         millis_of(self.host.clock.now().since(self.start))
     }
 
-    async fn begin(&mut self, act: &ScheduledFault) {
+    async fn begin(&mut self, name: &str, until: Duration) {
         // The fault is always found, because its name was validated when the scenario file was
         // parsed.
-        let Some(mut fault) = catalog::find(&act.fault) else { return };
+        let Some(mut fault) = catalog::find(name) else { return };
         let from_ms = self.now_ms();
         let begun = fault.inject(&mut self.cluster).await;
         let (targets, injection, why) = match begun {
@@ -153,12 +192,12 @@ impl Run {
             Err(error) => (Vec::new(), Injection::Indeterminate, error.to_string()),
         };
         let skipped = injection == Injection::Skipped;
-        let (fault_name, until_ms) = (act.fault.clone(), None);
+        let (fault_name, until_ms) = (name.to_owned(), None);
         let record = FaultRecord { fault: fault_name, targets, from_ms, until_ms, injection, why };
         self.records.push(record);
         if !skipped {
             let record = self.records.len() - 1;
-            self.open.push(ActiveFault { fault, until: act.until, record });
+            self.open.push(ActiveFault { fault, until, record });
         }
     }
 

@@ -39,6 +39,10 @@ pub struct Scenario {
     /// Faults at random times, determined by the seed.
     #[serde(default)]
     pub random: Option<RandomFaults>,
+    /// Faults that are then injected one at a time, to check that a majority keeps serving and that
+    /// the reported redundancy is true. Each must leave a healthy majority.
+    #[serde(default)]
+    pub trials: Vec<String>,
     /// Invariants for which the run must produce a result, in addition to the workload's defaults.
     #[serde(default)]
     pub invariants: Vec<String>,
@@ -178,6 +182,10 @@ impl Scenario {
                 ));
             }
         }
+        self.trials.iter().try_for_each(|name| check("trials", name))?;
+        if !self.trials.is_empty() && self.load.as_ref().is_none_or(|load| load.clients == 0) {
+            return Err("`trials` observes writes; set `load.clients` to 1 or more".to_owned());
+        }
         let Some(draws) = &self.random else { return Ok(()) };
         if draws.faults.is_empty() {
             return Err("`random.faults` is empty; name at least one".to_owned());
@@ -223,6 +231,8 @@ steps:
             ("load: {clients: 2}", "", "one of `load` and `machines`"),
             ("clients: 2", "client: 2", "client"),
             ("kill-leader", "kill-reader", "`steps[0].fault` names the fault `kill-reader`"),
+            ("for: 10s", "for: 10s\ntrials: [rain]", "`trials` names the fault `rain`"),
+            ("clients: 2}", "clients: 0}\ntrials: [kill-leader]", "`trials` observes writes"),
             ("at: 1s", "at: 10s", "`steps[0].at` is 10s"),
             ("for: 10s", "for: 10s\ninvariants: [peace]", "`invariants` names `peace`"),
             ("for: 10s", "for: 10s\nrandom: {every: 1s, for: 1s, faults: []}", "`random.faults`"),
@@ -240,6 +250,7 @@ steps:
         for entry in std::fs::read_dir(folder).unwrap() {
             let scenario = Scenario::read(&entry.unwrap().path()).unwrap();
             faults.extend(scenario.steps.iter().map(|step| step.fault.clone()));
+            faults.extend(scenario.trials.clone());
             faults.extend(scenario.random.iter().flat_map(|draws| draws.faults.clone()));
         }
         let missing: Vec<_> =

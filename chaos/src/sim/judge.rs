@@ -31,6 +31,7 @@ use crate::{
     members::Members,
     operator::Operator,
     record::InvariantRecord,
+    trial::Trial,
     wait::until,
 };
 
@@ -119,7 +120,8 @@ impl Judge {
             self.raise_level(&client)
         })
         .await?;
-        let trial = partial_faults::trial(&self, &client, &workload).await;
+        let trial = Trial::new(&self.host, client.clone(), workload.history(), WORKLOAD.writers);
+        let trial = partial_faults::try_one(&self, trial).await?;
         self.host.clock.sleep(LOAD_AFTER_HEALING).await;
         let history = workload.stop().await;
         self.trace.log(format_args!("clients have stopped"));

@@ -82,7 +82,8 @@ impl ProxyPort {
     }
 
     fn pump(&self, from: LinkEndpoint, to: LinkEndpoint) -> Pump {
-        Pump { clock: self.host.clock.clone(), from, to, rules: self.rules.clone() }
+        let is_from_caller = to == self.callee;
+        Pump { clock: self.host.clock.clone(), from, to, is_from_caller, rules: self.rules.clone() }
     }
 
     /// Returns the fault that currently applies to connections from `caller`, if any.

@@ -25,6 +25,8 @@ pub(super) struct Pump {
     pub(super) clock: Clock,
     pub(super) from: LinkEndpoint,
     pub(super) to: LinkEndpoint,
+    /// Whether `from` has opened the connection.
+    pub(super) is_from_caller: bool,
     pub(super) rules: watch::Receiver<Vec<ActiveRule>>,
 }
 
@@ -65,7 +67,7 @@ impl Pump {
             if due > self.clock.now() {
                 self.clock.sleep_until(due).await;
             }
-            let link_state = self.until_open().await;
+            let link_state = self.until_open(bytes.len()).await;
             if let Some(rate) = link_state.rate {
                 let bytes = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
                 let micros = bytes.saturating_mul(1_000_000) / rate.max(1);
@@ -73,22 +75,24 @@ impl Pump {
             }
             target.write_all(&bytes).await?;
         }
-        self.until_open().await;
+        self.until_open(0).await;
         target.shutdown().await
     }
 
-    /// Waits until the link is no longer stalled, and returns its state.
-    async fn until_open(&self) -> LinkState {
+    /// Waits until the link passes a write of `bytes`, and returns its state.
+    async fn until_open(&self, bytes: usize) -> LinkState {
         let mut rules = self.rules.clone();
         loop {
             let link_state = LinkState::of(&rules.borrow_and_update(), self.from, self.to);
+            let is_stalled = link_state.stalled
+                || self.is_from_caller && link_state.firewall.is_some_and(|limit| bytes > limit);
             let flaps = link_state.flaps_for(self.clock.wall_ms());
-            if !link_state.stalled && flaps.is_zero() {
+            if !is_stalled && flaps.is_zero() {
                 return link_state;
             }
             link_state.record_hit();
             let changed = rules.changed();
-            if !link_state.stalled {
+            if !is_stalled {
                 // Traffic stays blocked until a flapping link reopens or the fault rules change.
                 // The link's state is then checked again.
                 let _ = self.clock.timeout(flaps, changed).await;

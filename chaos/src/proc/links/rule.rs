@@ -25,6 +25,9 @@ pub enum Effect {
     Rate(u64),
     /// The link alternates between stalled and open, each for this duration.
     Flap(Duration),
+    /// A connection that the sender has opened stalls at its first write of more than this many
+    /// bytes. Connections that the receiver has opened keep working, as behind a stateful firewall.
+    Firewall(usize),
 }
 
 /// A network fault that applies to a set of directed links.
@@ -72,6 +75,7 @@ pub(super) struct LinkState {
     pub(super) delay: Duration,
     pub(super) rate: Option<u64>,
     pub(super) flap: Option<Duration>,
+    pub(super) firewall: Option<usize>,
     hit_counters: Vec<RuleHits>,
 }
 
@@ -89,6 +93,10 @@ impl LinkState {
                 Effect::Reset => link_state.reset = true,
                 Effect::HalfOpen => link_state.half_open = true,
                 Effect::Flap(period) => link_state.flap = Some(period),
+                Effect::Firewall(bytes) => {
+                    link_state.firewall =
+                        Some(link_state.firewall.map_or(bytes, |low| low.min(bytes)));
+                }
                 Effect::Delay(delay) => link_state.delay += delay,
                 Effect::Rate(rate) => {
                     link_state.rate = Some(link_state.rate.map_or(rate, |low| low.min(rate)))

@@ -40,7 +40,7 @@ pub(super) struct Fleet {
 }
 
 impl Fleet {
-    /// Starts the processes, and waits until every agent has registered.
+    /// Starts the replicas.
     pub(super) async fn start(
         host: &Host,
         mut group: GroupOptions,
@@ -76,18 +76,23 @@ impl Fleet {
         let mut fleet = Self { host, plan, generators, group, idle_bytes: 0, scratch, _data: data };
         fleet.wait_for("support for node secrets", |status| status.level > 0).await?;
         fleet.idle_bytes = fleet.resident_bytes()?;
-        fleet.start_generators()?;
-        fleet.host.clock.sleep(fleet.plan.ramp).await;
-        fleet.check_running()?;
-        let has_all = |status: &GetFleetStatusResponse| {
-            status.nodes_by_status.values().sum::<u32>() == options.agents
-        };
-        fleet.wait_for("the registration of all agents", has_all).await?;
-        fleet.host.clock.sleep(SETTLE).await;
         Ok(fleet)
     }
 
-    fn start_generators(&mut self) -> Result<(), ChaosError> {
+    /// Starts the agents, and waits until all have registered.
+    pub(super) async fn register_agents(&mut self) -> Result<(), ChaosError> {
+        self.start_generators()?;
+        self.host.clock.sleep(self.plan.ramp).await;
+        self.check_running()?;
+        let has_all = |status: &GetFleetStatusResponse| {
+            status.nodes_by_status.values().sum::<u32>() == self.agents()
+        };
+        self.wait_for("the registration of all agents", has_all).await?;
+        self.host.clock.sleep(SETTLE).await;
+        Ok(())
+    }
+
+    pub(super) fn start_generators(&mut self) -> Result<(), ChaosError> {
         let program =
             env::current_exe().map_err(ChaosError::system("find the current executable"))?;
         for index in 0..self.agents().div_ceil(AGENTS_PER_GENERATOR) {

@@ -8,6 +8,7 @@
 //! | `emulated` | the calls of 0.2.0 agents and Go daemons |
 //! | `sample` | counters of the replicas and generators |
 //! | `faults` | what happens during the measurement |
+//! | `overload` | agents that arrive faster than the replicas can admit them |
 //! | `latency` | the delay of commands and XIDs |
 //! | `peers` | the same number of heartbeats at Nomad and etcd |
 //! | `report` | medians, ratios and targets |
@@ -18,6 +19,7 @@ mod fleet;
 mod generator;
 mod latency;
 mod network;
+mod overload;
 mod peers;
 mod report;
 mod sample;
@@ -56,7 +58,7 @@ pub struct AgentsOptions {
     #[arg(long, default_value = "60s", value_parser = duration)]
     duration: Duration,
     /// Period over which the agents' starts are spread [default: 30s per 6,000 agents]
-    #[arg(long, value_parser = duration)]
+    #[arg(long, value_parser = parse_duration)]
     ramp: Option<Duration>,
     /// Number of rounds; the report shows medians
     #[arg(long, default_value_t = 1, value_parser = value_parser!(u8).range(1..))]
@@ -73,6 +75,10 @@ pub struct AgentsOptions {
     /// A fault to inject during the measurement
     #[arg(long, value_enum, conflicts_with = "kinds")]
     fault: Option<Fault>,
+    /// Limit each replica to this share of one core, and check the agents' start, which must
+    /// overload the replicas; needs permission to create control groups
+    #[arg(long, value_name = "PERCENT", value_parser = value_parser!(u32).range(1..=10_000), conflicts_with_all = ["fault", "peers"])]
+    overload: Option<u32>,
     /// Connect the agents through a simulated load balancer, which picks a random replica
     #[arg(long, conflicts_with = "kinds")]
     load_balancer: bool,
@@ -152,6 +158,10 @@ async fn measure(
     options: &AgentsOptions,
 ) -> Result<Metrics, ChaosError> {
     let mut fleet = Fleet::start(host, group, kind, options).await?;
+    if let Some(percent) = options.overload {
+        return overload::measure(&mut fleet, percent, options.duration).await;
+    }
+    fleet.register_agents().await?;
     let metrics = match options.fault {
         Some(fault) => fault.measure(&mut fleet, options.duration).await?,
         None => {

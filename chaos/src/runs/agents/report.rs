@@ -38,6 +38,13 @@ pub(super) enum Metric {
     LastShare,
     RoundTripMs,
     LongestSyncMs,
+    AdmissionSeconds,
+    AdmissionRate,
+    CpuShare,
+    StatusMs,
+    FailedStatus,
+    Unregistered,
+    LostNodes,
     FailedReads,
     FailedCalls,
     LeaderChanges,
@@ -66,6 +73,13 @@ impl Metric {
             Self::LastShare => "largest share of connections, at the end",
             Self::RoundTripMs => "round trip between replicas, ms",
             Self::LongestSyncMs => "longest sync, ms",
+            Self::AdmissionSeconds => "seconds until all agents had registered",
+            Self::AdmissionRate => "rate of admission, relative to the arrivals",
+            Self::CpuShare => "share of the CPU limit in use, at the end",
+            Self::StatusMs => "slowest `navarch status`, ms",
+            Self::FailedStatus => "failed runs of `navarch status`",
+            Self::Unregistered => "agents that never registered",
+            Self::LostNodes => "nodes declared lost",
             Self::FailedReads => "failed reads",
             Self::FailedCalls => "failed attempts and error responses",
             Self::LeaderChanges => "leader changes",
@@ -77,7 +91,13 @@ impl Metric {
     fn is_incident(self) -> bool {
         matches!(
             self,
-            Self::LoggedReports | Self::FailedReads | Self::FailedCalls | Self::LeaderChanges
+            Self::LoggedReports
+                | Self::FailedStatus
+                | Self::Unregistered
+                | Self::LostNodes
+                | Self::FailedReads
+                | Self::FailedCalls
+                | Self::LeaderChanges
         )
     }
 }
@@ -154,7 +174,17 @@ impl Series {
     fn limits(&self, options: &AgentsOptions) -> Vec<(Metric, f64)> {
         let Subject::Tested(kind) = self.subject else { return Vec::new() };
         let mut limits = Vec::new();
-        if options.fault.is_none() {
+        if options.overload.is_some() {
+            // A run in which the replicas keep up with half of the arrivals proves too little.
+            limits.extend([(Metric::AdmissionRate, 0.5), (Metric::CpuShare, 0.9)]);
+            let never = [
+                Metric::FailedStatus,
+                Metric::Unregistered,
+                Metric::LostNodes,
+                Metric::FailedCalls,
+            ];
+            limits.extend(never.map(|metric| (metric, 0.0)));
+        } else if options.fault.is_none() {
             let writes = 1.5 * HEARTBEAT_SUMMARIES_PER_MINUTE + 0.02 * f64::from(options.agents);
             limits.extend([(Metric::Entries, writes), (Metric::Syncs, 2.0 * writes)]);
             let agent_seconds = u64::from(options.agents) * options.duration.as_secs();

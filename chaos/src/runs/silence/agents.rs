@@ -67,8 +67,10 @@ impl Agents {
                 Ok(Client::new(addresses, options)?)
             })
             .collect::<Result<_, ChaosError>>()?;
+        // An operator's registrations are never deferred.
+        let operator = host.client(addresses)?;
         let mut registering = stream::iter(0..nodes)
-            .map(|number| register(&clients[number / sharing], number))
+            .map(|number| register(&operator, number))
             .buffer_unordered(REGISTRATIONS);
         while let Some(registered) = registering.next().await {
             registered?;
