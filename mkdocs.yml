@@ -33,6 +33,7 @@ nav:
       - Existing fleet: existing-fleet.md
   - Operations:
       - Runbook: runbook.md
+      - Upgrade: upgrade.md
       - Web UI: pages.md
       - Monitoring: monitoring.md
       - Costs and notifications: notifications.md

@@ -7,7 +7,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 command -v objcopy >/dev/null || { echo "SKIPPED: objcopy is missing; install binutils"; exit; }
-runbook=$PWD/docs/runbook.md
+runbook=$PWD/docs/runbook.md upgrade_page=$PWD/docs/upgrade.md
 binary=$(realpath "${NAVARCH:-target/release/navarch}")
 dir=$(mktemp -d)
 cd "$dir"
@@ -177,10 +177,10 @@ check_group() {
 # Prints the commands of section $1 as `PROMPT COMMAND`, from block $2 or from all blocks.
 commands() {
     awk -v heading="## $1" -v block="${2:-0}" '
-        /^## / { there = $0 == heading }
+        FNR == 1 || /^## / { there = $0 == heading }
         there && /^```console/ { open = 1; count++; next }
         /^```/ { open = 0 }
-        there && open && (block == 0 || block == count)' "$runbook"
+        there && open && (block == 0 || block == count)' "$runbook" "$upgrade_page"
 }
 # Rewrites the runbook's paths, addresses and ports for machine $1.
 translate() {
@@ -296,7 +296,8 @@ restore_from_a_backup() {
 }
 upgrade() {
     cp "$binary" navarch.new
-    run_under_writes "$1"
+    # The runbook links to this section of docs/upgrade.md.
+    run_under_writes "Upgrade the replicas"
     [ "$(navarch status --output name)" != r3 ] || fail "the leader was not upgraded last"
     [ "$(navarch replica level --output name)" -ge 1 ] || fail "the level was not raised"
     check_group
