@@ -23,54 +23,55 @@ markdown_extensions:
 
 nav:
   - Overview: README.md
-  - Getting started:
+  - Start:
+      - How Navarch works: how-it-works.md
       - Quick start: quick-start.md
-      - Command line: cli.md
+      - Known limits: limits.md
       - Install: install.md
       - Deploy: deploy.md
-      - Coming from Navarch in Go: coming-from-navarch-go.md
       - Configuration: configuration.md
+  - Add machines:
       - Existing fleet: existing-fleet.md
-  - Operations:
-      - Runbook: runbook.md
-      - Upgrade: upgrade.md
-      - Web UI: pages.md
-      - Monitoring: monitoring.md
-      - Costs and notifications: notifications.md
       - Clouds: clouds.md
       - Cloud credentials: cloud-credentials.md
-      - Scaling: scaling.md
-      - Health policy: health-policy.md
-      - Checks of the whole machine: checks.md
-      - Active checks: active-checks.md
-      - Topology: topology.md
-      - Jobs: jobs.md
-      - Repairs and maintenance: repairs.md
-      - Planned maintenance: maintenance.md
-      - Spares: spares.md
-      - Mass failures: mass-failures.md
-      - Security: security.md
-      - Single sign-on: sign-in.md
       - Agent: agent.md
       - Slurm: slurm.md
       - Kubernetes: kubernetes.md
-      - Scaling by demand: demand.md
       - Workload system: workload-system.md
+      - Topology: topology.md
+  - Handle faults:
+      - Jobs: jobs.md
+      - Safeguards: safeguards.md
+      - Repairs: repairs.md
+      - Spares: spares.md
+      - GPU faults: health-policy.md
+      - Checks of the whole machine: checks.md
+      - Active checks: active-checks.md
+  - Operate:
+      - Planned maintenance: maintenance.md
+      - Scaling: scaling.md
+      - Costs: costs.md
+      - Security: security.md
+      - Monitoring: monitoring.md
+      - Runbook: runbook.md
+      - Upgrade: upgrade.md
+      - Coming from Navarch in Go: coming-from-navarch-go.md
       - Simulation: simulation.md
-  - Integration:
-      - API: api.md
-      - Provider protocol: provider-protocol.md
-      - Embedding: embedding.md
   - Reference:
+      - Command line: cli.md
       - Commands: commands.md
       - Configuration keys: configuration-keys.md
+      - Web UI: pages.md
+      - API: api.md
       - API methods and events: api-methods.md
-  - Design and performance:
+      - Provider protocol: provider-protocol.md
+      - Embedding: embedding.md
+  - Design and measurements:
       - Architecture: architecture.md
-      - Testing: testing.md
-      - GPU-hours: gpu-hours.md
-      - Benchmarks: benchmarks.md
       - Formats and releases: formats.md
+      - Testing: testing.md
+      - Benchmarks: benchmarks.md
+      - GPU-hours lost to failures: gpu-hours.md
 
 validation:
   nav: {omitted_files: warn}
