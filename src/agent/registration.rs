@@ -118,20 +118,25 @@ async fn delay_registration(shared: &Shared, last: Instant) -> bool {
 }
 
 async fn wait_after(shared: &Shared, failure: &Failure, backoff: &mut Backoff) {
-    let wait = retry_delay(failure, backoff.next_delay(rand::random()));
+    let wait = retry_delay(failure, backoff);
     tracing::warn!(node = shared.config.node_id, error = %failure, ?wait, "registration failed");
     shared.pause(wait).await;
 }
 
-fn retry_delay(failure: &Failure, backoff: Duration) -> Duration {
-    let Failure::Call(error) = failure else { return backoff };
+fn retry_delay(failure: &Failure, backoff: &mut Backoff) -> Duration {
+    let delay = backoff.next_delay(rand::random());
+    let Failure::Call(error) = failure else { return delay };
     match (error.code(), error.retry_after()) {
         // An agent that lost its secret cannot register until its node's heartbeat timeout expires.
         // It retries at that moment, before the control plane restarts the machine for being
         // unreachable.
-        (Code::AlreadyExists, Some(admitted_after)) => backoff.min(admitted_after),
-        (Code::ResourceExhausted, Some(turn)) => backoff.max(turn.min(MAX_REGISTER_DELAY)),
-        _ => backoff,
+        (Code::AlreadyExists, Some(admitted_after)) => delay.min(admitted_after),
+        // The replica paces the agents itself, and expects this one before its node times out.
+        (Code::ResourceExhausted, Some(turn)) => {
+            backoff.reset();
+            turn.clamp(BACKOFF_RANGE.0, MAX_REGISTER_DELAY)
+        }
+        _ => delay,
     }
 }
 

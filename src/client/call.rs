@@ -239,7 +239,12 @@ impl<'a> Call<'a> {
         {
             return Err(retry_later(&error, &self.inner.picker.replicas()[index].address.name));
         }
-        self.last = Some((index, error));
+        // One replica's explanation is more useful than the fact that another is down.
+        let is_explained =
+            matches!(self.last, Some((other, TryError::Unavailable(_))) if other != index);
+        if !(is_explained && matches!(error, TryError::Connect(_))) {
+            self.last = Some((index, error));
+        }
         let waited = now.since(self.started);
         let hopeless = self.untrusted.len() == self.inner.picker.replicas().len()
             || !self.connected && self.inner.unreachable_after.is_some_and(|limit| waited >= limit);

@@ -33,8 +33,8 @@ async fn propose(store: FleetStore, spec: FleetSpec, replica: String) {
                     differences = changes.len(),
                     first = changes[0],
                     "this replica's configuration file differs from the fleet's current \
-                     configuration, which remains in effect; run `navarch apply` to apply the \
-                     file"
+                     configuration, which remains in effect; that is expected if the fleet is \
+                     configured from another file, and `navarch apply --dry-run` shows the differences"
                 );
             }
             return;

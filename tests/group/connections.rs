@@ -1,13 +1,14 @@
 use std::sync::Arc;
 
-use futures::{StreamExt as _, stream::FuturesUnordered};
+use futures::{TryStreamExt as _, stream::FuturesUnordered};
 use navarch::client::{
-    Balance, CallOptions, Client, ClientOptions,
+    Balance, CallError, CallOptions, Client, ClientOptions,
     rpc::{GetFleetStatus, RegisterNode},
 };
 use navarch_chaos::{
     Host,
     proc::{Group, GroupOptions, Security},
+    shim::{FaultSwitch, Shim},
     until,
 };
 use navarch_proto::api;
@@ -68,30 +69,47 @@ fn agent_options(host: &Host) -> ClientOptions {
     ClientOptions { balance: Balance::Sticky, keepalive: LIMIT, ..options }
 }
 
-#[tokio::test]
-async fn agents_are_asked_to_retry_later_while_earlier_registrations_are_stuck() {
-    let turn = Turn::take().await;
-    let group = Group::start(&turn.host, group()).await.unwrap();
-    let follower = (group.leader(LIMIT).await.unwrap() + 1) % 3;
-    let others = || (0..3).filter(|index| *index != follower);
-    let agent =
-        Client::new(&group.addresses()[follower..=follower], agent_options(&turn.host)).unwrap();
-    let register = async |number: u32| {
+/// Sends many registrations to replica 0 at once, and returns the first error.
+async fn first_error_of_a_burst(host: &Host, group: &Group) -> CallError {
+    let agent = Client::new(&group.addresses()[..1], agent_options(host)).unwrap();
+    let options = CallOptions { tries: 1, ..CallOptions::within(LIMIT) };
+    let register = |number: u32| {
         let node = api::RegisterNodeRequest { node_id: format!("n{number}"), ..Default::default() };
-        agent.call::<RegisterNode>(node, &CallOptions::within(LIMIT)).await
+        agent.call::<RegisterNode>(node, &options)
     };
-    register(0).await.unwrap();
-    others().for_each(|index| group.pause(index).unwrap());
-    let mut calls: FuturesUnordered<_> = (1..50).map(&register).collect();
-    let deferred = calls.next().await.unwrap().unwrap_err();
+    let calls: FuturesUnordered<_> = (0..50).map(register).collect();
+    calls.try_collect::<Vec<_>>().await.unwrap_err()
+}
+
+#[tokio::test]
+async fn agents_are_asked_to_retry_later_while_earlier_registrations_are_slow() {
+    let turn = Turn::take().await;
+    let shim = match Shim::build().await.unwrap() {
+        Ok(shim) => Some(shim),
+        Err(why) => return navarch_testing::skip(&why),
+    };
+    let group =
+        Group::start(&turn.host, GroupOptions { replicas: 1, shim, ..group() }).await.unwrap();
+    group.controls(0).unwrap().set(FaultSwitch::SyncDelayUs, 700_000).unwrap();
+    let deferred = first_error_of_a_burst(&turn.host, &group).await;
     assert_eq!(deferred.code(), Code::ResourceExhausted, "{deferred}");
     assert!(deferred.retry_after().is_some());
-    drop(calls);
-    others().for_each(|index| group.resume(index).unwrap());
-    let admitted = until(&turn.host, "a registration", LIMIT, || async {
-        register(50).await.map_err(|error| error.to_string())
+}
+
+#[tokio::test]
+async fn missing_leader_is_not_reported_to_agents_as_overload() {
+    let turn = Turn::take().await;
+    let mut group = Group::start(&turn.host, group()).await.unwrap();
+    for index in 0..3 {
+        group.kill(index).await.unwrap();
+    }
+    group.start_replica(0).unwrap();
+    let alone = until(&turn.host, "a replica without a leader", LIMIT, || async {
+        (group.view(0).await?.leader_id == 0).then_some(()).ok_or(String::new())
     });
-    admitted.await.unwrap();
+    alone.await.unwrap();
+    let error = first_error_of_a_burst(&turn.host, &group).await;
+    assert!(error.to_string().contains("no leader is known"), "{error}");
 }
 
 #[tokio::test]

@@ -334,5 +334,8 @@ async fn group_that_is_restored_at_new_addresses_stops_the_old_one_unless_it_was
     old.start_replica(0).unwrap();
     wait_for_log(host, &old, 0, &["superseded", new.peer_address(0)]).await;
     assert_prints(old.address(0), "cordon a --timeout 2s", 4, "superseded");
+    let with_a_dead_one = format!("{},127.0.0.1:1", old.address(0));
+    assert_prints(&with_a_dead_one, "list --stale --timeout 2s", 4, "superseded");
+    assert_prints(old.address(0), "list --stale -o name", 0, "b");
     assert_eq!(node_ids(&new.client_of(0)).await, ["a"]);
 }

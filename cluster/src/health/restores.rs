@@ -66,7 +66,8 @@ pub(super) fn learn(context: &Context, theirs: Option<&Lineage>, address: &str) 
     if theirs.zip(context.health.lineage()).is_some_and(|(theirs, own)| theirs.supersedes(&own)) {
         let reason = format!(
             "its group is superseded: a group that was restored from a snapshot runs at {address}; \
-             stop this replica, and add it to that group with an empty data directory"
+             stop this replica, and add it to that group with an empty data directory and without \
+             cluster.initial_replicas"
         );
         context.health.superseded.set(&reason, &*context.raft_tasks);
     }

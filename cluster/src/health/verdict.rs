@@ -61,6 +61,10 @@ pub(crate) fn assess(context: &Context, status: &mut GroupStatus) {
         let replica = &status.replicas[position];
         let record = context.health.record(replica.id.0);
         let (state, problem) = state_without_links(context, status, replica, &record);
+        // An old error must not explain a later outage.
+        if state == ReplicaState::Live && !record.raft_error.is_empty() {
+            context.health.peers().entry(replica.id.0).or_default().raft_error.clear();
+        }
         if state == ReplicaState::Live
             && let Some(problem) = link_problem(status, replica, &record, now)
         {

@@ -254,7 +254,7 @@ impl Service<Request<axum::body::Body>> for Dispatcher {
             return response.map_ok(move |response| inner.finish(Ok(response))).boxed();
         };
         let (Parts { uri, headers, .. }, body) = request.into_parts();
-        let eligible = require_eligible(&inner.api, &route, context.consistency, &headers);
+        let eligible = require_eligible(&inner.api, &route, &context, &headers);
         match eligible.and_then(|()| inner.with_deadline(context, &headers)) {
             Ok(context) => {
                 // Without authentication, every caller has an operator's role.

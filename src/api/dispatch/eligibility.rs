@@ -8,7 +8,7 @@ use navarch_proto::{lineage::HEADER, peer::Lineage};
 use tonic::Status;
 
 use super::routes::{Route, RouteTarget};
-use crate::call::{Api, Consistency};
+use crate::call::{Api, CallContext, Consistency};
 
 /// The minimum interval between two checks of whether the fleet was restored.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -52,13 +52,15 @@ pub(crate) async fn publish_lineage(api: &Api) {
 pub(super) fn require_eligible(
     api: &Api,
     route: &Route,
-    consistency: Consistency,
+    context: &CallContext,
     headers: &HeaderMap,
 ) -> Result<(), Status> {
-    let is_inspection = consistency == Consistency::Stale
+    let is_inspection = context.consistency == Consistency::Stale
         && route.target != RouteTarget::Leader
         && !route.agents
-        && !api.replica().has_diverged();
+        && !api.replica().has_diverged()
+        // A client with several addresses may mean the restored group.
+        && (context.address_count <= 1 || api.store.superseded().is_none());
     if is_inspection {
         return Ok(());
     }

@@ -38,14 +38,15 @@ pub(super) async fn admit<'a>(
 }
 
 fn defer(api: &Api) -> Status {
+    if api.replica().leadership().borrow().leader.is_none() {
+        return Status::unavailable("no leader is known; retry on this or another replica");
+    }
     // This pauses the detection of lost nodes for one heartbeat timeout, so the agent must return sooner.
     api.liveness.refused_connections().record_deferral();
     let timeout = Duration::from_millis(api.store.view().fleet.settings().heartbeat_timeout_ms);
     let delay =
         api.dispatch.admission.retry_delay(api.clock().now(), MAX_RETRY_DELAY.min(timeout / 2));
-    let message = format!(
-        "more agents are registering than the replica group can admit at the moment; retry in {delay:.1?}"
-    );
+    let message = "more agents are registering than the replica group can admit at the moment";
     Status::with_error_details(
         Code::ResourceExhausted,
         message,

@@ -209,7 +209,11 @@ impl Acceptor {
                 // The client disconnected before the connection was accepted.
                 Err(error) if error.kind() == io::ErrorKind::ConnectionAborted => {}
                 Err(error) => {
-                    warn!(%error, "cannot accept connections; raise the limit of open files (ulimit -n)");
+                    self.counts.record_refusal();
+                    if clock.now() >= next_notice {
+                        warn!(%error, "cannot accept connections; raise the limit of open files (ulimit -n)");
+                        next_notice = clock.now() + REFUSAL_NOTICE;
+                    }
                     clock.sleep(ACCEPT_PAUSE).await;
                 }
             }
