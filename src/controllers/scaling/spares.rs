@@ -44,12 +44,7 @@ impl Spares {
         let mut machines = removal_order(fleet, name, pool.target, last_seen);
         spread_spares(fleet, name, &mut machines);
         match self.schedulers.of(fleet, &pool.name, now_ms) {
-            // A job may have started on an uncordoned node since the scheduler was read.
-            SchedulerAnswer::Fresh(view) => machines.sort_by_key(|one| {
-                let node = fleet.node_of_instance(one.id.as_str());
-                let seen = node.and_then(|node| view.node(node.id.as_str()));
-                (view.occupation(fleet, one), seen.is_none_or(|seen| seen.cordoned_by_us.is_none()))
-            }),
+            SchedulerAnswer::Fresh(view) => machines.sort_by_key(|one| view.occupation(fleet, one)),
             SchedulerAnswer::NoScheduler => {}
             SchedulerAnswer::NotYet | SchedulerAnswer::Silent(_) => return None,
         }

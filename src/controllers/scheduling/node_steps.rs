@@ -118,15 +118,9 @@ fn resumed(fleet: &FleetState, node: &Node, scheduler: &str) -> Kind {
     })
 }
 
-/// Returns whether it is still undecided if `node` becomes a spare. Only a serving node becomes one,
-/// and a job could start on it if it were uncordoned before that.
+/// Returns whether `node` may become a spare when its join is recorded. A job could start on it if
+/// it were uncordoned before that.
 fn may_be_next_spare(fleet: &FleetState, node: &Node) -> bool {
-    let pool = node.pool.as_ref().and_then(|name| fleet.pool(name.as_str()));
-    pool.filter(|pool| !pool.paused).is_some_and(|pool| {
-        let name = pool.name.as_str();
-        let is_candidate =
-            || fleet.spares_to_reserve(pool) > 0 && fleet.may_become_spare(name)(node);
-        fleet.pool_spec(name).is_some_and(|spec| spec.spares > 0)
-            && (node.unusable().is_some() || is_candidate())
-    })
+    let spec = node.pool.as_ref().and_then(|name| fleet.pool_spec(name.as_str()));
+    spec.is_some_and(|spec| spec.spares > 0) && node.unusable().is_some_and(|one| one.is_joining)
 }

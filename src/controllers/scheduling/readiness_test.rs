@@ -1,6 +1,6 @@
 //! Tests of nodes that the scheduler cannot use, and of what a pool learns from its scheduler.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use navarch_breaker::MissingInstances;
 use navarch_proto::api::{GpuInfo, RegisterNodeRequest};
@@ -278,28 +278,32 @@ async fn node_in_a_maintenance_reservation_is_kept_even_if_slurm_rejects_it() {
 
 #[tokio::test(flavor = "current_thread")]
 async fn machine_that_joins_cordoned_becomes_the_spare_without_ever_accepting_jobs() {
-    for new in ["i1", "i2"] {
+    // The passes before which the two machines join.
+    for joins in [[0, 0], [0, 1], [1, 0], [0, 3], [3, 0]] {
         let world = Fixture::new(|pool| (pool.autoscaling, pool.spares) = (None, 1));
         let (fleet, slurm, schedulers) = (&world.fleet, &world.slurm, Schedulers::default());
         let mut nodes = SchedulerNodes::new(Arc::new(slurm.notifiers()), schedulers.clone());
         let mut spares = Spares::new(Arc::clone(&fleet.liveness), schedulers);
         fleet.running("i2", "a");
-        let old = if new == "i1" { "i2" } else { "i1" };
-        slurm.join("old", old);
+        let mut released = BTreeSet::new();
         for pass in 0..8 {
-            if pass == 3 {
-                slurm.join("new", new);
-                slurm.change("new", |node| node.cordoned_by_us = Some("joining".to_owned()));
-            }
             fleet.advance(10).await;
-            ["m-i1", "m-i2"].iter().for_each(|id| fleet.heartbeat(id, 0.0));
-            fleet.reconcile(&mut nodes);
-            if pass >= 3 {
-                slurm.change("new", |node| assert!(node.cordoned_by_us.is_some(), "{new}: {pass}"));
+            for (id, join) in ["i1", "i2"].into_iter().zip(joins) {
+                fleet.heartbeat(&format!("m-{id}"), 0.0);
+                if pass == join {
+                    slurm.join(id, id);
+                    slurm.change(id, |node| node.cordoned_by_us = Some("joining".to_owned()));
+                } else if pass > join {
+                    slurm.change(id, |node| {
+                        released.extend(node.cordoned_by_us.is_none().then_some(id))
+                    });
+                }
             }
+            fleet.reconcile(&mut nodes);
             fleet.reconcile(&mut spares);
         }
-        assert!(fleet.node(&format!("m-{new}")).is_ready_spare(), "{new}");
-        slurm.change("old", |node| assert_eq!(node.cordoned_by_us, None));
+        assert_eq!(released.len(), 1, "{joins:?}: {released:?}");
+        let other = if released.contains("i1") { "m-i2" } else { "m-i1" };
+        assert!(fleet.node(other).is_ready_spare(), "{joins:?}");
     }
 }

@@ -91,7 +91,7 @@ impl SchedulerView {
     }
 
     /// Returns the scheduler node that matches a fleet node, if there is one.
-    pub(crate) fn node(&self, node_id: &str) -> Option<&SchedulerNode> {
+    pub(super) fn node(&self, node_id: &str) -> Option<&SchedulerNode> {
         self.snapshot.nodes.get(*self.indexes.get(node_id)?)
     }
 }

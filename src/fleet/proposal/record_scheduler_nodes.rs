@@ -2,7 +2,10 @@ use std::sync::Arc;
 
 use navarch_proto::fleet::{Accepted, NotReady, RecordSchedulerNodes};
 
-use super::lifecycle::{findings, holds};
+use super::{
+    lifecycle::{findings, holds},
+    spares,
+};
 use crate::{
     event::{Context, Event, EventKind, Subject},
     feature::Feature,
@@ -44,6 +47,10 @@ pub(super) fn apply(
         if state.supports(Feature::SchedulerReadiness) {
             holds::follow_scheduler(state, context, node.id.as_str());
             follow_readiness(state, context, &node);
+        }
+        // Of machines that start together, none is a surplus until the others have joined.
+        if is_tracked && node.is_joining() && record.not_ready.is_none() {
+            spares::reserve_if_surplus(state, context, node.id.as_str());
         }
     }
     Ok(Accepted::default())
