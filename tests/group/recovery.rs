@@ -335,7 +335,8 @@ async fn group_that_is_restored_at_new_addresses_stops_the_old_one_unless_it_was
     wait_for_log(host, &old, 0, &["superseded", new.peer_address(0)]).await;
     assert_prints(old.address(0), "cordon a --timeout 2s", 4, "superseded");
     let with_a_dead_one = format!("{},127.0.0.1:1", old.address(0));
-    assert_prints(&with_a_dead_one, "list --stale --timeout 2s", 4, "superseded");
-    assert_prints(old.address(0), "list --stale -o name", 0, "b");
+    let save = |timeout| format!("snapshot save {file} --stale --force --timeout {timeout}");
+    assert_prints(&with_a_dead_one, &save("2s"), 4, "superseded");
+    assert_prints(old.address(0), &save("1m"), 0, "2 nodes");
     assert_eq!(node_ids(&new.client_of(0)).await, ["a"]);
 }
