@@ -21,9 +21,9 @@ const UNLIMITED_READS: [&str; 8] = [
     "pem_file_iter(",
 ];
 
-/// The sources that may make those calls, because they read only files that Navarch or the kernel
-/// wrote, or a terminal.
-const READ_NO_USER_FILES: [&str; 15] = [
+/// The sources that may make those calls, because they read only files that Navarch, its tests or
+/// the kernel wrote, or a terminal.
+const READ_NO_USER_FILES: [&str; 16] = [
     "cluster/src/directory/identity.rs",
     "cluster/src/formation/plan.rs",
     "cluster/src/levels/hold_file.rs",
@@ -39,6 +39,7 @@ const READ_NO_USER_FILES: [&str; 15] = [
     "src/cli/dev/inject.rs",
     "src/cli/dev/plan.rs",
     "src/fake_cloud/http/ledger_stream.rs",
+    "src/store/leader/crash_point.rs",
 ];
 
 /// Builds a command that runs in `folder`, which is also its configuration home.

@@ -71,7 +71,10 @@ async fn event_watch_yields_events_then_reports_broken_stream() {
 async fn concurrent_calls_get_their_own_responses_and_are_balanced_across_replicas() {
     let script = Script::new();
     let mocks: Vec<_> = (0..3).map(|_| MockReplica::start(&script)).collect();
-    let options = ClientOptions { connections_per_replica: 2, ..options() };
+    // The mocks share one thread with all calls. A ping that timed out behind those calls would
+    // make the client repeat them.
+    let keepalive = CallOptions::default().timeout;
+    let options = ClientOptions { connections_per_replica: 2, keepalive, ..options() };
     let client = client(&mocks.iter().collect::<Vec<_>>(), options);
     let calls = (0..1_000).map(|number| {
         let client = client.clone();
