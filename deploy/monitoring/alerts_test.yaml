@@ -405,6 +405,7 @@ tests:
     input_series:
       - {series: 'navarch_connections_refused_total{job="navarch",instance="r1"}', values: '0+5x20'}
       - {series: 'navarch_connections_refused_total{job="navarch",instance="r2"}', values: '0 900x20'}
+      - {series: 'navarch_registrations_deferred_total{job="navarch",instance="r3"}', values: '0+5x20'}
     alert_rule_test:
       - {alertname: ConnectionsRefused, eval_time: 9m, exp_alerts: []}
       - alertname: ConnectionsRefused
@@ -412,5 +413,9 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: navarch, instance: r1}
             exp_annotations:
-              summary: Replica r1 keeps refusing connections
+              summary: Replica r1 keeps refusing connections or registrations
+              runbook_url: docs/deploy.md#size-the-replicas
+          - exp_labels: {severity: warning, job: navarch, instance: r3}
+            exp_annotations:
+              summary: Replica r3 keeps refusing connections or registrations
               runbook_url: docs/deploy.md#size-the-replicas

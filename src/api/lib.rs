@@ -33,6 +33,7 @@ mod placement;
 mod pool_info;
 #[doc(hidden)]
 pub mod redundancy;
+mod turns;
 mod ui;
 mod unpriced;
 

@@ -180,6 +180,7 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
             notify::alerts::Alerts::default()
                 .with_source(Box::new(operations::waits::Waits(schedulers.clone())))
                 .with_source(Box::new(schedulers))
+                .with_source(Box::new(notify::alert_rules::Overload(Arc::clone(liveness))))
                 .with_source(Box::new(Arc::clone(&providers.counts)))
                 .with_source(Box::new(cleanup::orphans_limit::OrphanAlerts(Arc::clone(liveness)))),
         ),

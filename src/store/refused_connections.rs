@@ -44,9 +44,14 @@ impl RefusedConnections {
         self.deferrals.fetch_add(1, Ordering::Relaxed);
     }
 
+    /// Returns how many registrations this replica has deferred.
+    pub fn deferrals(&self) -> u64 {
+        self.deferrals.load(Ordering::Relaxed)
+    }
+
     /// Returns how many connections and registrations this replica has turned away.
     pub fn here(&self) -> u64 {
-        self.counter.get().map_or(0, |counter| counter()) + self.deferrals.load(Ordering::Relaxed)
+        self.counter.get().map_or(0, |counter| counter()) + self.deferrals()
     }
 
     /// Sets the sum of [`RefusedConnections::here`] over the other replicas.
@@ -65,6 +70,14 @@ impl RefusedConnections {
             last.increased_ms = Some(now_ms);
         }
         last.increased_ms.is_some_and(|at_ms| now_ms < at_ms.saturating_add(window_ms))
+    }
+
+    /// Returns the warning for operators while [`RefusedConnections::any_recent`] holds.
+    pub fn warning(&self, fleet: &FleetState, now_ms: u64) -> Option<&'static str> {
+        self.any_recent(fleet, now_ms).then_some(
+            "a replica recently refused connections or deferred registrations, so lost-node detection \
+             is paused; if this persists, give the replicas more CPU cores or raise their open file limit",
+        )
     }
 
     /// Ignores all connections refused so far, because a new leader does not know how recent they

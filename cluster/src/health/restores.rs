@@ -63,7 +63,8 @@ pub(super) async fn look_for_successor(context: &Context, address: &str) {
 
 /// Marks this group as superseded if the group at `address` is a later restore of its data.
 pub(super) fn learn(context: &Context, theirs: Option<&Lineage>, address: &str) {
-    if theirs.zip(context.health.lineage()).is_some_and(|(theirs, own)| theirs.supersedes(&own)) {
+    let Some(theirs) = theirs else { return };
+    if context.health.lineage().is_some_and(|own| theirs.supersedes(&own)) {
         let reason = format!(
             "its group is superseded: a group that was restored from a snapshot runs at {address}; \
              stop this replica, and add it to that group with an empty data directory and without \

@@ -11,6 +11,8 @@ use std::{
 use navarch_fleet::{AGENT_LABEL, Cause, Feature, FleetState, InstanceState, Node, NodeNumber};
 use navarch_proto::api::NodeMetrics;
 
+use crate::turns::Turns;
+
 /// How often a node is asked to register. It is asked again only if it did not register, because
 /// the response may have been lost.
 const MAX_REQUESTS: u8 = 3;
@@ -18,7 +20,7 @@ const MAX_REQUESTS: u8 = 3;
 const REPEAT_AFTER_MS: u64 = 300_000;
 /// The longest delay that a node is given. A node whose turn is later is asked at a later
 /// heartbeat, so that its state cannot change much between the request and its registration.
-const MAX_DELAY_US: u64 = 1_000_000;
+const MAX_DELAY: Duration = Duration::from_secs(1);
 
 /// Returns whether the group's feature level can store a node's boot ID and secret.
 pub(super) fn stores_whole_registration(fleet: &FleetState) -> bool {
@@ -33,8 +35,8 @@ pub(crate) struct IncompleteRegistrations(Mutex<Records>);
 struct Records {
     /// The nodes without a secret. A node that has one registered above feature level 0.
     nodes: HashMap<u32, Record>,
-    /// The earliest registration time that is not assigned to a node yet, in microseconds.
-    next_turn_us: u64,
+    /// The times are durations since the Unix epoch.
+    turns: Turns<Duration>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -74,7 +76,9 @@ impl IncompleteRegistrations {
         if !is_due || !can_register_safely(fleet, node, metrics) {
             return None;
         }
-        let delay = records.take_turn(now_ms, fleet.settings().max_registrations_per_second)?;
+        let spacing = Duration::from_secs(1) / fleet.settings().max_registrations_per_second.max(1);
+        let now = Duration::from_millis(now_ms);
+        let delay = records.turns.take(now, spacing, MAX_DELAY)? - now;
         let requests_left = record.requests_left - 1;
         let next_request_ms = now_ms.saturating_add(REPEAT_AFTER_MS);
         records.nodes.insert(node.number.0, Record { requests_left, next_request_ms, ..record });
@@ -95,18 +99,6 @@ impl Records {
         let record = Record { incarnation: node.incarnation, requests_left, next_request_ms: 0 };
         self.nodes.insert(node.number.0, record);
         record
-    }
-
-    /// Returns the delay until the next free registration time, unless that is too far away.
-    fn take_turn(&mut self, now_ms: u64, per_second: u32) -> Option<Duration> {
-        let now_us = now_ms.saturating_mul(1_000);
-        let delay_us = self.next_turn_us.saturating_sub(now_us);
-        if delay_us >= MAX_DELAY_US {
-            return None;
-        }
-        let spacing_us = 1_000_000 / u64::from(per_second.max(1));
-        self.next_turn_us = now_us.saturating_add(delay_us + spacing_us);
-        Some(Duration::from_micros(delay_us))
     }
 }
 

@@ -10,6 +10,8 @@ use std::{sync::Mutex, time::Duration};
 use navarch_host::{Clock, Instant, lock};
 use tokio::sync::Semaphore;
 
+use crate::turns::Turns;
+
 /// The number of registrations that may be in progress at first, and at most.
 const FIRST_LIMIT: u32 = 4;
 const MAX_LIMIT: u32 = 512;
@@ -35,8 +37,7 @@ struct State {
     fastest: Option<(Duration, Instant)>,
     /// A moving average of the time between two registrations at the limit.
     spacing: Duration,
-    /// The latest retry time that an agent was given.
-    last_turn: Option<Instant>,
+    retries: Turns<Instant>,
 }
 
 impl Default for Admission {
@@ -45,7 +46,7 @@ impl Default for Admission {
             credit: FIRST_LIMIT * FAST_PER_STEP,
             fastest: None,
             spacing: Duration::from_millis(10),
-            last_turn: None,
+            retries: Turns::default(),
         };
         Self { places: Semaphore::new(FIRST_LIMIT as usize), state: Mutex::new(state) }
     }
@@ -65,13 +66,10 @@ impl Admission {
     /// Returns a delay of at most `longest`, with which the agents that got no place return at the
     /// rate of admission.
     pub(crate) fn retry_delay(&self, now: Instant, longest: Duration) -> Duration {
-        let mut state = lock(&self.state);
-        let turn = state.last_turn.map_or(now, |last| last.max(now)) + state.spacing;
-        if turn.since(now) > longest {
-            return rand::random_range(longest / 2..=longest);
-        }
-        state.last_turn = Some(turn);
-        turn.since(now)
+        let state = &mut *lock(&self.state);
+        // The spacing is overestimated while the limit grows, so the surplus fills the whole span.
+        let turn = state.retries.take(now, state.spacing, longest);
+        turn.map_or_else(|| rand::random_range(Duration::ZERO..=longest), |turn| turn.since(now))
     }
 }
 
@@ -166,7 +164,8 @@ mod tests {
         assert!(admission.enter(&clock, clock.now()).await.is_none());
         let longest = Duration::from_secs(5);
         let delays = [(); 600].map(|()| admission.retry_delay(clock.now(), longest));
-        assert_eq!(delays[..3], [10, 20, 30].map(Duration::from_millis));
-        assert_eq!(delays.iter().max(), Some(&longest));
+        assert_eq!(delays[..3], [0, 10, 20].map(Duration::from_millis));
+        assert!(delays.iter().all(|delay| *delay <= longest));
+        assert!(delays[500..].iter().any(|delay| *delay < longest / 2));
     }
 }

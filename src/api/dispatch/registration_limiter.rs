@@ -6,6 +6,8 @@ use std::{
 
 use navarch_host::Instant;
 
+use crate::turns::Turns;
+
 /// The maximum number of nodes whose registration slots are tracked, sized for a large fleet. Any
 /// further node gets a new slot on every request.
 const MAX_TRACKED: usize = 200_000;
@@ -21,8 +23,7 @@ pub(crate) struct RegistrationLimiter(Mutex<Slots>);
 
 #[derive(Debug, Default)]
 struct Slots {
-    /// The earliest registration time that is not assigned to a node yet.
-    next: Option<Instant>,
+    turns: Turns<Instant>,
     /// When the nodes' expired registration times were last removed.
     swept: Option<Instant>,
     assigned: HashMap<String, Instant>,
@@ -37,9 +38,8 @@ impl RegistrationLimiter {
         {
             return turn.since(now);
         }
-        let turn = slots.next.map_or(now, |next| if next > now { next } else { now });
-        let turn = if turn.since(now) > MAX_DELAY { now + MAX_DELAY } else { turn };
-        slots.next = Some(turn + Duration::from_secs(1) / per_second.max(1));
+        let spacing = Duration::from_secs(1) / per_second.max(1);
+        let turn = slots.turns.take(now, spacing, MAX_DELAY).unwrap_or(now + MAX_DELAY);
         let sweep_due = slots.swept.is_none_or(|swept| now.since(swept) > SLOT_TTL);
         if slots.assigned.len() >= MAX_TRACKED && sweep_due {
             slots.swept = Some(now);

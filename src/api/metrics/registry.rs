@@ -189,6 +189,13 @@ fn connection_series(registry: &mut Registry, api: &Api) {
     let refused =
         "Client connections refused because of the connection limit or a backlog of TLS handshakes";
     counter(registry, "connections_refused", refused, connections.refused());
+    let help = "Registrations that this replica asked agents to retry later, because of overload";
+    counter(
+        registry,
+        "registrations_deferred",
+        help,
+        api.liveness.refused_connections().deferrals(),
+    );
 }
 
 /// Registers the aggregate node metrics, and also per-node metrics if `names_nodes` is set.

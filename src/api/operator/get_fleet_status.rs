@@ -92,11 +92,7 @@ fn provider_warnings(api: &Api, fleet: &FleetState) -> Vec<String> {
 /// replica has recently turned clients away.
 fn refusals(api: &Api, fleet: &FleetState, now: LogTime) -> Option<String> {
     api.store.leadership_state().session()?;
-    api.liveness.refused_connections().any_recent(fleet, now.as_ms()).then(|| {
-        "a replica recently refused connections or deferred registrations, so lost-node detection \
-         is paused; if this persists, give the replicas more CPU cores or raise their open file limit"
-            .to_owned()
-    })
+    api.liveness.refused_connections().warning(fleet, now.as_ms()).map(str::to_owned)
 }
 
 /// Returns the nodes that are out of service, and then those whose heartbeat is overdue.

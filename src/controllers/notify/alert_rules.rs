@@ -8,7 +8,7 @@ use navarch_fleet::{
 };
 use navarch_proto::fleet::PoolSpec;
 use navarch_provider::CallCounts;
-use navarch_store::group_problems::GroupProblem;
+use navarch_store::{group_problems::GroupProblem, liveness::Liveness};
 
 /// How long a pool must stay below its target before an alert fires. Launches take time, and
 /// capacity shortages often pass.
@@ -17,6 +17,8 @@ const SHORT_FOR: Duration = Duration::from_mins(30);
 const OPEN_FOR: Duration = Duration::from_mins(5);
 /// How long all calls to a provider must fail before an alert fires.
 const FAILING_FOR: Duration = Duration::from_mins(10);
+/// How long the replicas must turn agents away before an alert fires.
+const OVERLOADED_FOR: Duration = Duration::from_mins(10);
 /// Age of the latest backup at which an alert fires.
 const BACKUP_AGE_MS: u64 = 2 * 24 * 3_600_000;
 /// How long a rollout must make no progress before an alert fires.
@@ -62,6 +64,22 @@ pub(super) fn group_conditions(fleet: &FleetState, problems: Vec<GroupProblem>) 
 /// state.
 pub(crate) trait AlertSource: Send + Sync {
     fn conditions(&self, fleet: &FleetState, now_ms: u64) -> Vec<Condition>;
+}
+
+/// Raises an alert while overload keeps the detection of lost nodes paused.
+pub(crate) struct Overload(pub(crate) Arc<Liveness>);
+
+impl AlertSource for Overload {
+    fn conditions(&self, fleet: &FleetState, now_ms: u64) -> Vec<Condition> {
+        let text = self.0.refused_connections().warning(fleet, now_ms).map(str::to_owned);
+        // A new leader knows of no earlier refusals.
+        let known_from_ms = self.0.session_opened_ms() + fleet.settings().heartbeat_timeout_ms;
+        if text.is_none() && now_ms >= known_from_ms {
+            return Vec::new();
+        }
+        let problem = GroupProblem { key: "overload".to_owned(), text, lasting: OVERLOADED_FOR };
+        group_conditions(fleet, vec![problem])
+    }
 }
 
 impl AlertSource for Arc<CallCounts> {

@@ -116,3 +116,22 @@ async fn zone_breaker_alert_is_suppressed_only_by_the_breaker_of_a_pool_in_that_
         assert_eq!(conditions(&world.fleet(), now).len(), alerts, "pool {open_pool}");
     }
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn lasting_overload_fires_an_alert_that_survives_a_leader_change() {
+    let world = TestFleet::new(vec![pool("a", 0, 5)]);
+    let source = super::super::alert_rules::Overload(Arc::clone(&world.liveness));
+    let mut controller = Alerts::default().with_source(Box::new(source));
+    for _ in 0..=10 {
+        assert_eq!(keys(&world), Vec::<String>::new());
+        world.liveness.refused_connections().record_deferral();
+        world.reconcile(&mut controller);
+        world.advance(60).await;
+    }
+    world.liveness.open_session(world.store.log_time_ms());
+    world.reconcile(&mut controller);
+    assert_eq!(keys(&world), ["overload"]);
+    world.advance(600).await;
+    world.reconcile(&mut controller);
+    assert_eq!(keys(&world), Vec::<String>::new());
+}

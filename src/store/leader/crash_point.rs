@@ -46,7 +46,8 @@ pub(super) fn pass(name: impl FnOnce() -> String) {
 /// Panics if a test has marked the log entry `payload` as one that exposes a bug.
 pub(crate) fn pass_entry(payload: &[u8]) {
     let Some(folder) = &*FOLDER else { return };
-    let text = fs::read(folder.join("apply.panics")).unwrap_or_default();
+    let text =
+        navarch_host::FileLimit::DEFAULT.read(folder.join("apply.panics")).unwrap_or_default();
     let is_marked = !text.is_empty() && payload.windows(text.len()).any(|part| part == text);
     assert!(!is_marked, "reached a crash point that a test enabled");
 }

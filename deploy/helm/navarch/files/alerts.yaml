@@ -138,11 +138,11 @@ groups:
           runbook_url: docs/runbook.md#a-disk-is-slow
 
       - alert: ConnectionsRefused
-        expr: rate(navarch_connections_refused_total[5m]) > 0
+        expr: rate(navarch_connections_refused_total[5m]) > 0 or rate(navarch_registrations_deferred_total[5m]) > 0
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: Replica {{ $labels.instance }} keeps refusing connections
+          summary: Replica {{ $labels.instance }} keeps refusing connections or registrations
           runbook_url: docs/deploy.md#size-the-replicas
 
       - alert: ManyLeaders
