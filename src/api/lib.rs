@@ -11,19 +11,19 @@
 //! |---|---|
 //! | state | the `state` modules of `auth`, `dispatch` and `metrics`, and everything they import |
 //! | context | `call`: [`Api`] and the per-call context that a handler receives |
-//! | handlers | `agent`, `operator`, `cluster`: one service each, with one file per method |
+//! | handlers | `agent`, `operator`, `group`: one service each, with one file per method |
 //! | routing | `dispatch::routes` (the method table), `dispatch::dispatcher`, `dispatch::relay` |
 //! | entry points | `auth::authorizer`, `endpoints` (probes, events), `metrics::registry`, `ui`, `local` |
 
 mod agent;
 mod auth;
 mod call;
-mod cluster;
-mod deprecated;
+mod compat;
 mod dispatch;
 mod durations;
 mod endpoints;
 mod errors;
+mod group;
 mod local;
 mod metrics;
 mod operator;
@@ -62,6 +62,6 @@ pub use self::{
 };
 #[allow(deprecated, reason = "released name")]
 pub use self::{
-    deprecated::{Doors, OwnNames, TokenGate},
+    compat::deprecated::{Doors, OwnNames, TokenGate},
     dispatch::dispatcher::Forward,
 };

@@ -5,7 +5,7 @@
 //! | `lib` | [`FleetStore`]: proposals and reads |
 //! | `consensus` | [`Consensus`]: the operations that the store needs from a `cluster` replica |
 //! | `author` | [`Author`]: a proposal's actor, fencing session and request ID |
-//! | `deprecated` | aliases for names from earlier releases |
+//! | `compat` | aliases for names from earlier releases |
 //! | `error` | [`ProposeError`] and [`ReadError`] |
 //! | `group_problems` | the problems of the replica group that raise alerts |
 //! | `level` | [`NextLevel`]: the preconditions for raising the group's feature level |
@@ -23,8 +23,8 @@
 mod author;
 #[doc(hidden)]
 pub mod backup;
+mod compat;
 mod consensus;
-mod deprecated;
 mod error;
 #[doc(hidden)]
 pub mod group_problems;
@@ -62,7 +62,7 @@ use prost::Message as _;
 use tokio::sync::watch;
 
 #[allow(deprecated, reason = "released names")]
-pub use self::deprecated::{Adopting, Agreement, Ledger, PacedViews, SavedError, Standing};
+pub use self::compat::{Adopting, Agreement, Ledger, PacedViews, SavedError, Standing};
 pub use self::{
     author::Author,
     consensus::Consensus,

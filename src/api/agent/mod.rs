@@ -9,7 +9,6 @@ mod get_node;
 mod get_node_commands;
 pub(super) mod gpu_driver;
 mod heartbeat;
-pub(super) mod incomplete_registrations;
 mod issue_command;
 mod list_instances;
 mod list_nodes;

@@ -9,15 +9,14 @@ use navarch_store::liveness::{LastHeartbeat, interval_hint_ms, timeout_ms};
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt as _};
 
-use super::{
-    duplicate_node, gpu_driver, incomplete_registrations::stores_whole_registration, machine_checks,
-};
+use super::{duplicate_node, gpu_driver, machine_checks};
 use crate::{
     auth::{
         join_proof,
         principal::{Principal, agent_author},
     },
     call::{Answer, Call, require_node_id},
+    compat::incomplete_registrations::stores_whole_registration,
 };
 
 /// Creates or updates a node's record and returns the agent's configuration.

@@ -22,8 +22,8 @@ use super::{
 use crate::{
     auth::{denied_calls, principal::Principal},
     call::{Api, Call, CallContext, Consistency},
-    cluster::administration,
     errors::take_effect,
+    group::administration,
 };
 
 /// The leader's side of forwarded calls. They arrive on the peer port, already authenticated by the

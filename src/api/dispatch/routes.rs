@@ -19,7 +19,7 @@ use crate::{
         principal::Principal,
         scope::{HasSubject, ScopeRule, check_node, pool_of, subject},
     },
-    cluster, operator,
+    group, operator,
 };
 
 use RouteTarget::{Here, Leader, LeaderIfAny};
@@ -346,14 +346,14 @@ fn operation_route(method: &str) -> Option<Route> {
 
 fn replica_route(method: &str) -> Option<Route> {
     Some(match method {
-        "AddReplica" => at(Leader, unary!(cluster::add_replica)).for_admins(),
-        "PromoteReplica" => at(Leader, unary!(cluster::promote_replica)).for_admins(),
-        "RemoveReplica" => at(Leader, unary!(cluster::remove_replica)).for_admins(),
-        "TransferLeader" => at(Leader, unary!(cluster::transfer_leader)),
-        "SaveSnapshot" => at(Here, streaming!(cluster::save_snapshot)).for_admins(),
-        "GetLevel" => at(Here, unary!(cluster::get_level)).for_viewers(),
-        "ChangeLevel" => at(Leader, unary!(cluster::change_level)).for_admins(),
-        "ListReplicas" => at(LeaderIfAny, unary!(cluster::list_replicas)).for_viewers(),
+        "AddReplica" => at(Leader, unary!(group::add_replica)).for_admins(),
+        "PromoteReplica" => at(Leader, unary!(group::promote_replica)).for_admins(),
+        "RemoveReplica" => at(Leader, unary!(group::remove_replica)).for_admins(),
+        "TransferLeader" => at(Leader, unary!(group::transfer_leader)),
+        "SaveSnapshot" => at(Here, streaming!(group::save_snapshot)).for_admins(),
+        "GetLevel" => at(Here, unary!(group::get_level)).for_viewers(),
+        "ChangeLevel" => at(Leader, unary!(group::change_level)).for_admins(),
+        "ListReplicas" => at(LeaderIfAny, unary!(group::list_replicas)).for_viewers(),
         _ => return None,
     })
 }

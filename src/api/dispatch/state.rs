@@ -4,7 +4,7 @@ use super::{
     admission::Admission, deliveries::DeliveryRecorder, eligibility::RestoredHeader,
     registration_limiter::RegistrationLimiter, waiters::Waiters, watchers::Watchers,
 };
-use crate::agent::incomplete_registrations::IncompleteRegistrations;
+use crate::compat::incomplete_registrations::IncompleteRegistrations;
 
 /// A replica's in-memory state for agents' long polls, event streams, delivered commands and node
 /// registrations.

@@ -9,12 +9,14 @@ use navarch_store::{View, liveness::Liveness};
 use tonic::Status;
 
 use super::{
-    adopt_mode::{adopt_mode, cluster_id},
-    backup_status::backup_status,
-    list_breakers::line,
-    long_maintenance::long_maintenance,
+    breaker::list_breakers::line,
+    instance::adopt_mode::{adopt_mode, cluster_id},
+    node::long_maintenance::long_maintenance,
 };
-use crate::call::{Answer, Api, Call};
+use crate::{
+    call::{Answer, Api, Call},
+    group::backup_status::backup_status,
+};
 
 /// The maximum number of nodes listed as needing attention.
 const MAX_UNHEALTHY: usize = 20;
@@ -182,7 +184,7 @@ mod tests {
     use navarch_proto::fleet::{DrainNode, FinishDrain, proposal::Kind};
 
     use super::drained_nodes;
-    use crate::operator::held_machines_test::{accept, fleet};
+    use crate::operator::instance::held_machines_test::{accept, fleet};
 
     #[tokio::test(flavor = "current_thread")]
     async fn node_counts_as_drained_only_after_its_drain_finishes() {

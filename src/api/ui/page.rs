@@ -100,7 +100,7 @@ impl PageContext {
             @for (key, breaker) in open {
                 p class="banner red" role="status" {
                     b { "Replacements are stopped in " (untrusted(&key.to_string())) "." } " " (untrusted(breaker.reason(self.now)))
-                    (crate::operator::list_breakers::recovery(&self.fleet.breaker_info(key, self.now)))
+                    (crate::operator::breaker::list_breakers::recovery(&self.fleet.breaker_info(key, self.now)))
                 }
             }
         }

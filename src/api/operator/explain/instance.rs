@@ -63,7 +63,8 @@ fn waits_for(fleet: &FleetState, instance: &Instance, now: LogTime) -> String {
     match instance.state {
         InstanceState::Provisioning | InstanceState::Terminating | InstanceState::Failed
             if instance.may_have_machine()
-                && let Some(suspension) = crate::operator::adopt_mode::suspension(fleet) =>
+                && let Some(suspension) =
+                    crate::operator::instance::adopt_mode::suspension(fleet) =>
         {
             format!("an operator, because {suspension}")
         }

@@ -22,12 +22,11 @@ use tonic::Status;
 
 pub(crate) use self::{
     conditions::findings as condition_findings, operation::findings as operation_findings,
+    repair::next as next_repair,
 };
-pub(super) use self::{
-    operation::outlook, pool::explain as explain_pool, repair::next as next_repair,
-};
+pub(super) use self::{operation::outlook, pool::explain as explain_pool};
 
-use super::list_events::concerns;
+use super::event::list_events::concerns;
 use crate::{
     call::{Answer, Call},
     durations::relative,

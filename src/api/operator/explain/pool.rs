@@ -9,7 +9,7 @@ use navarch_store::liveness::Liveness;
 use tonic::Status;
 
 use super::{breakers, finding, pool_launches, pool_operations, pool_workload, when};
-use crate::operator::{adopt_mode::suspension, get_pool::no_such_pool};
+use crate::operator::{instance::adopt_mode::suspension, pool::get_pool::no_such_pool};
 
 /// Explains a pool's size and target.
 pub(in crate::operator) fn explain(

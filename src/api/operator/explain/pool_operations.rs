@@ -8,7 +8,7 @@ use navarch_scaling::ScaleDownPlan;
 use navarch_store::liveness::Liveness;
 
 use super::finding;
-use crate::operator::scale_pool::awaited_node;
+use crate::operator::pool::scale_pool::awaited_node;
 
 /// The maximum number of operations that are listed.
 const MAX_OPERATIONS: usize = 10;

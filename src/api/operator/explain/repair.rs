@@ -48,7 +48,7 @@ fn done(command: &NodeCommand, now: LogTime) -> Option<Finding> {
 }
 
 /// Describes the next repair step of an unhealthy node, or returns `None` if no repair is planned.
-pub(in crate::operator) fn next(fleet: &FleetState, node: &Node) -> Option<String> {
+pub(crate) fn next(fleet: &FleetState, node: &Node) -> Option<String> {
     let repair = fleet.repair(node)?;
     let (name, id) = (repair.action.name(), &node.id);
     Some(match repair.step {

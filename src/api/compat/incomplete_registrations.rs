@@ -1,0 +1,137 @@
+//! Completes the registrations that were made at feature level 0, which stores neither a boot ID nor
+//! a node secret. Once the level has risen, the leader answers one heartbeat of such a node with
+//! `not_found`, on which the agents of every release register again.
+
+use std::{
+    collections::HashMap,
+    sync::{Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use navarch_fleet::{AGENT_LABEL, Cause, Feature, FleetState, InstanceState, Node, NodeNumber};
+use navarch_proto::api::NodeMetrics;
+
+use crate::turns::Turns;
+
+/// How often a node is asked to register. It is asked again only if it did not register, because
+/// the response may have been lost.
+const MAX_REQUESTS: u8 = 3;
+/// The time between two requests to one node.
+const REPEAT_AFTER_MS: u64 = 300_000;
+/// The longest delay that a node is given. A node whose turn is later is asked at a later
+/// heartbeat, so that its state cannot change much between the request and its registration.
+const MAX_DELAY: Duration = Duration::from_secs(1);
+
+/// Returns whether the group's feature level can store a node's boot ID and secret.
+pub(crate) fn stores_whole_registration(fleet: &FleetState) -> bool {
+    fleet.supports(Feature::NodeSecrets)
+}
+
+/// The leader's record of which nodes must register again.
+#[derive(Debug, Default)]
+pub(crate) struct IncompleteRegistrations(Mutex<Records>);
+
+#[derive(Debug, Default)]
+struct Records {
+    /// The nodes without a secret. A node that has one registered above feature level 0.
+    nodes: HashMap<u32, Record>,
+    /// The times are durations since the Unix epoch.
+    turns: Turns<Duration>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct Record {
+    /// The registration that the record describes. Another leader may have accepted a later one.
+    incarnation: u64,
+    requests_left: u8,
+    next_request_ms: u64,
+}
+
+impl IncompleteRegistrations {
+    /// Records whether anything was omitted from the registration that `node` has just made.
+    pub(crate) fn record(&self, fleet: &FleetState, node: &Node, is_incomplete: bool) {
+        if node.secret.is_none() {
+            self.lock().insert(fleet, node, is_incomplete);
+        }
+    }
+
+    /// Handles a heartbeat with `metrics`. Returns a delay if the node must register again after it.
+    pub(crate) fn request(
+        &self,
+        fleet: &FleetState,
+        node: &Node,
+        metrics: Option<&NodeMetrics>,
+        now_ms: u64,
+    ) -> Option<Duration> {
+        if !stores_whole_registration(fleet) || node.secret.is_some() {
+            return None;
+        }
+        let mut records = self.lock();
+        let known = records.nodes.get(&node.number.0).copied();
+        let record = match known.filter(|one| one.incarnation == node.incarnation) {
+            Some(record) => record,
+            None => records.insert(fleet, node, lacks_boot_id(node)),
+        };
+        let is_due = record.requests_left > 0 && record.next_request_ms <= now_ms;
+        if !is_due || !can_register_safely(fleet, node, metrics) {
+            return None;
+        }
+        let spacing = Duration::from_secs(1) / fleet.settings().max_registrations_per_second.max(1);
+        let now = Duration::from_millis(now_ms);
+        let delay = records.turns.take(now, spacing, MAX_DELAY)? - now;
+        let requests_left = record.requests_left - 1;
+        let next_request_ms = now_ms.saturating_add(REPEAT_AFTER_MS);
+        records.nodes.insert(node.number.0, Record { requests_left, next_request_ms, ..record });
+        Some(delay)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Records> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Records {
+    fn insert(&mut self, fleet: &FleetState, node: &Node, is_incomplete: bool) -> Record {
+        if self.nodes.len() > fleet.node_count().saturating_mul(2) {
+            self.nodes.retain(|number, _| fleet.node_by_number(NodeNumber(*number)).is_some());
+        }
+        let requests_left = if is_incomplete { MAX_REQUESTS } else { 0 };
+        let record = Record { incarnation: node.incarnation, requests_left, next_request_ms: 0 };
+        self.nodes.insert(node.number.0, record);
+        record
+    }
+}
+
+/// Returns whether a node that another leader registered has no boot ID, although its agent should
+/// have one. The state does not record the feature level of a registration. Simulated nodes and load
+/// generators have no boot ID, and report no Linux release either.
+fn lacks_boot_id(node: &Node) -> bool {
+    if !node.boot_id().is_empty() {
+        return false;
+    }
+    let metadata = node.inventory().metadata.unwrap_or_default();
+    match metadata.kernel_version.chars().next() {
+        Some(first) => first.is_ascii_digit(),
+        None => metadata.labels.contains_key(AGENT_LABEL),
+    }
+}
+
+/// Returns whether a registration would be accepted now, and would not be mistaken for something
+/// else.
+fn can_register_safely(fleet: &FleetState, node: &Node, metrics: Option<&NodeMetrics>) -> bool {
+    let is_running = !node.is_gone()
+        && !node.is_lost()
+        && fleet.instance_of(node).is_none_or(|one| one.state == InstanceState::Running);
+    // During a repair or a cloud's interruption, a registration is evidence of a reboot.
+    let awaits_reboot = node.operation().is_some_and(|one| one.cause == Cause::Interruption)
+        || fleet
+            .open_commands_of(node.id.as_str())
+            .any(|one| one.parameters.contains_key("boot_id"));
+    // The agent lists its GPUs again, and would then no longer report one as missing.
+    let has_all_gpus = metrics.is_none_or(|one| one.gpu_metrics.len() >= node.gpu_count as usize);
+    is_running && !awaits_reboot && has_all_gpus
+}
+
+#[cfg(test)]
+#[path = "incomplete_registrations_test.rs"]
+mod tests;

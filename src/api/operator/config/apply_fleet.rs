@@ -1,0 +1,221 @@
+use bytes::Bytes;
+use navarch_config::configured;
+use navarch_fleet::{Feature, FleetState, LIFECYCLE_LEVEL};
+use navarch_health::Policy;
+use navarch_proto::{
+    api::{ApplyFleetRequest, ApplyFleetResponse},
+    fleet::{ApplyFleetSpec, FleetSpec, PoolSpec, proposal::Kind},
+    frame,
+};
+use navarch_store::View;
+use tonic::{Code, Status};
+
+use super::{
+    config_access, dropped_workloads, get_config::revision, moved_providers, observe_mode,
+};
+use crate::call::{Answer, Call};
+
+/// Changes the fleet's configuration. A dry run only reports the changes.
+pub(crate) async fn apply_fleet(
+    call: Call,
+    request: ApplyFleetRequest,
+) -> Result<Answer<ApplyFleetResponse>, Status> {
+    let scope = call.context.principal.scope();
+    let is_in_scope = !request.pools.is_empty() && request.pools.iter().all(|pool| scope.has(pool));
+    if !scope.is_all() && !is_in_scope {
+        let pools: Vec<_> = scope.pools().iter().map(ToString::to_string).collect();
+        return Err(Status::permission_denied(format!(
+            "{} is limited to pool {}; use --pool to apply only the pools that it may change",
+            call.context.principal.name(),
+            pools.join(", ")
+        )));
+    }
+    loop {
+        let view = call.api.store.view();
+        match attempt(&call, &request, &view).await {
+            // Another configuration change was committed first, so merge and authorize this request
+            // again.
+            Err(status)
+                if status.code() == Code::Aborted
+                    && call.api.store.view().fleet.spec_revision()
+                        != view.fleet.spec_revision() => {}
+            result => return result,
+        }
+    }
+}
+
+/// Returns the feature level that an apply request needs. An older leader would ignore `pools`, and
+/// remove all other pools.
+pub(crate) fn level_of_apply(frame: &Bytes) -> u32 {
+    let request = frame::decode::<ApplyFleetRequest>(frame.clone()).unwrap_or_default();
+    let is_plain =
+        request.pools.is_empty() && request.rollback_to == 0 && request.reason.is_empty();
+    if is_plain { 0 } else { LIFECYCLE_LEVEL }
+}
+
+async fn attempt(
+    call: &Call,
+    request: &ApplyFleetRequest,
+    view: &View,
+) -> Result<Answer<ApplyFleetResponse>, Status> {
+    let (fleet, scope) = (&view.fleet, call.context.principal.scope());
+    let present = fleet.spec().map_or_else(FleetSpec::default, |spec| FleetSpec::clone(spec));
+    let (mut wanted, mut warnings) = wanted(request, fleet, &present)?;
+    config_access::restore_secrets(&present, &mut wanted)?;
+    check_policy(&wanted, fleet.level())?;
+    if !scope.is_all() {
+        config_access::check_pool_operator(&present, &wanted)?;
+    }
+    config_access::require_admin_for_new_destinations(call, &present, &wanted)?;
+    warnings.extend(moved_providers::check(fleet, &wanted, request.force)?);
+    warnings.extend(dropped_workloads::check(fleet, &wanted, request.force, request.dry_run)?);
+    let left = |block: &str, name: &str| left(fleet, block, name, request.force);
+    let added = wanted.pools.iter().filter(|pool| fleet.pool_spec(&pool.name).is_none());
+    let warnings = warnings.iter().map(|warning| format!("warning: {warning}"));
+    let mut message = ApplyFleetResponse {
+        changes: navarch_config::diff_with_removal_notes(&present, &wanted, left),
+        applied: false,
+        released_operations: observe_mode::released_operations(
+            fleet,
+            &wanted,
+            &mut call.api.gate(view),
+        ),
+        drift: navarch_rollout::drift_changes(fleet, &wanted),
+        notes: warnings.chain(added.map(|pool| describe_new_pool(fleet, &wanted, pool))).collect(),
+    };
+    message.changes.extend(observe_mode::pending_terminations(fleet, &wanted));
+    message.notes.extend(wanted.pools.iter().filter_map(|pool| describe_shrink(fleet, pool)));
+    message.notes.extend(describe_new_checks(fleet, &wanted));
+    message.drift.retain(|one| scope.has(&one.pool));
+    message.released_operations.retain(|one| scope.has(&one.pool));
+    // A retried request is proposed to the Raft log even if nothing would change, because its first
+    // attempt may have applied the configuration already.
+    if request.dry_run || (message.changes.is_empty() && !call.context.may_be_retry) {
+        return Ok(Answer { message, index: view.index });
+    }
+    let mut apply = ApplyFleetSpec {
+        spec: Some(wanted),
+        force: request.force,
+        reason: request.reason.clone(),
+        if_unchanged: fleet.supports(Feature::ConfigHistory),
+        ..ApplyFleetSpec::default()
+    };
+    if fleet.supports(Feature::ConfigChanges) {
+        apply.changes = message.changes.join("; ");
+        apply.compared_revision = fleet.spec_revision();
+    }
+    let committed = call
+        .propose(Kind::ApplyFleetSpec(apply), &call.operator_once("ApplyFleet", request))
+        .await?;
+    let changes = earlier_changes(call, fleet, committed.accepted.revision);
+    message.changes = changes.unwrap_or(message.changes);
+    Ok(Answer { message: ApplyFleetResponse { applied: true, ..message }, index: committed.index })
+}
+
+/// Returns the changes of configuration `revision` if an earlier attempt of this call created it.
+fn earlier_changes(call: &Call, fleet: &FleetState, revision: u64) -> Option<Vec<String>> {
+    let (_, earlier) = fleet
+        .spec_history()
+        .find(|(number, one)| *number == revision && *one.request_id == *call.context.request_id)?;
+    let info = earlier.info.as_ref().filter(|info| info.actor == call.context.principal.name())?;
+    Some(info.changes.clone())
+}
+
+/// Returns a warning if the enabled health checks change, because agents receive that list only
+/// when they register.
+fn describe_new_checks(fleet: &FleetState, wanted: &FleetSpec) -> Option<String> {
+    let checks = &wanted.settings.as_ref()?.enabled_health_checks;
+    (*checks != fleet.settings().enabled_health_checks && fleet.node_count() > 0).then(|| {
+        "warning: running agents keep the old server.enabled_health_checks until restarted"
+            .to_owned()
+    })
+}
+
+/// Returns the requested configuration, and the warnings that only the server can detect.
+fn wanted(
+    request: &ApplyFleetRequest,
+    fleet: &FleetState,
+    present: &FleetSpec,
+) -> Result<(FleetSpec, Vec<String>), Status> {
+    let ApplyFleetRequest { yaml, policy_yaml, files, pools, .. } = request;
+    let parsed = match (request.rollback_to, pools.is_empty()) {
+        (0, true) => navarch_config::parse_fleet_with(yaml, policy_yaml, files)
+            .map(|spec| (spec, Vec::new())),
+        (0, false) => navarch_config::with_pools(configured(present), yaml, files, pools),
+        (number, true) if yaml.is_empty() => Ok((revision(fleet, number)?, Vec::new())),
+        _ => {
+            return Err(Status::invalid_argument(
+                "rollback_to cannot be combined with yaml or pools",
+            ));
+        }
+    };
+    parsed.map_err(|error| Status::invalid_argument(error.to_string()))
+}
+
+/// Checks that the health policy compiles, so that an invalid policy never enters the Raft log.
+fn check_policy(wanted: &FleetSpec, level: u32) -> Result<(), Status> {
+    let policy = Policy::compile(&wanted.policy_yaml, 0)
+        .map_err(|error| Status::invalid_argument(format!("health policy: {error}")))?;
+    if !Feature::Repairs.is_in(level) {
+        policy.for_first_release().map_err(|reason| {
+            Status::invalid_argument(format!(
+                "health policy: {reason} (this restriction applies while the group may have \
+                 replicas that run 0.1.0)"
+            ))
+        })?;
+    }
+    Ok(())
+}
+
+/// Describes a new pool's size. Adds its cost if the price at its first provider is known from the
+/// configuration or from a running machine.
+pub(crate) fn describe_new_pool(fleet: &FleetState, wanted: &FleetSpec, pool: &PoolSpec) -> String {
+    let PoolSpec { name, max_nodes, instance_type, .. } = pool;
+    let min_nodes = pool.min_nodes.saturating_add(pool.spares).min(*max_nodes);
+    let price = || {
+        let entry = pool.providers.iter().min_by_key(|entry| entry.priority)?;
+        let provider = wanted.providers.iter().find(|one| one.name == entry.name)?;
+        let named =
+            if entry.instance_type.is_empty() { instance_type } else { &entry.instance_type };
+        let native = navarch_config::ProviderType::of(provider)?.native_instance_type(named)?;
+        let market = navarch_config::market_of(&entry.market, &entry.reservation);
+        let running = fleet.billed_instances().filter(|one| {
+            one.provider.as_str() == entry.name && [named, native].contains(&&*one.instance_type)
+        });
+        let paid =
+            running.filter(|one| *one.market == *market).filter_map(|one| fleet.price_of(one));
+        let paid = paid.filter(|price| !price.is_upper_bound).map(|price| price.per_hour).next();
+        navarch_config::price(provider, native, market).or(paid)
+    };
+    let cost = price().map_or("the price of its machines is not known yet".to_owned(), |price| {
+        format!(
+            "about ${:.0} to ${:.0} per hour",
+            price * f64::from(min_nodes),
+            price * f64::from(*max_nodes)
+        )
+    });
+    format!("new pool {name}: {min_nodes} to {max_nodes} machines of type {instance_type}; {cost}")
+}
+
+fn describe_shrink(fleet: &FleetState, pool: &PoolSpec) -> Option<String> {
+    let PoolSpec { name, max_nodes, .. } = pool;
+    let machines = fleet.pool_counts(name).occupancy();
+    (*max_nodes < fleet.pool_spec(name)?.max_nodes && *max_nodes < machines).then(|| {
+        format!("pool {name} must scale down from {machines} to its new max_nodes of {max_nodes}")
+    })
+}
+
+/// Describes what happens to the machines of a removed pool or provider, as a suffix for its line
+/// in the diff.
+fn left(fleet: &FleetState, block: &str, name: &str, force: bool) -> String {
+    let (machines, verb) = match block {
+        "pools" => (fleet.pool_counts(name).occupancy(), "draining"),
+        _ => (fleet.machines_at(name), "after terminating"),
+    };
+    let noun = if machines == 1 { "machine" } else { "machines" };
+    match (machines, force) {
+        (0, _) => String::new(),
+        (_, true) => format!(", {verb} {machines} {noun}"),
+        (_, false) => format!(", {verb} {machines} {noun} (needs --force)"),
+    }
+}

@@ -1,0 +1,290 @@
+//! Which parts of the configuration a caller may read and change.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use navarch_proto::{
+    api::TokenRole,
+    fleet::{Bootstrap, FleetSpec, NotifierSpec, PoolSpec, ProviderSpec},
+};
+use tonic::Status;
+
+use crate::call::Call;
+
+/// The placeholder for a value that only admins may read. Applying a configuration that contains
+/// the placeholder keeps the current value.
+const HIDDEN: &str = "(hidden)";
+
+/// The provider options that the operator role may change. All others require the admin role, so
+/// new options are restricted by default.
+const OPERATOR_OPTIONS: [&str; 10] = [
+    "disk_gb",
+    "disk_type",
+    "gpus",
+    "kind",
+    "launches_per_minute",
+    "mode",
+    "node_selectors",
+    "prices",
+    "regions",
+    "schedule_timeout",
+];
+
+/// Returns the configuration values that may contain secrets, by configuration key.
+fn sensitive(spec: &mut FleetSpec) -> BTreeMap<String, &mut String> {
+    let (mut headers, mut values) = (Vec::new(), BTreeMap::new());
+    if let Some(settings) = &mut spec.settings {
+        headers.extend(
+            settings
+                .notifier
+                .as_mut()
+                .map(|one| ("server.notifier.webhook".to_owned(), &mut one.headers)),
+        );
+        headers.extend(
+            settings
+                .notifications
+                .as_mut()
+                .map(|one| ("server.notifications".to_owned(), &mut one.headers)),
+        );
+    }
+    for pool in &mut spec.pools {
+        let path = format!("pools.{}", pool.name);
+        headers.extend(
+            pool.notifier
+                .as_mut()
+                .map(|one| (format!("{path}.notifier.webhook"), &mut one.headers)),
+        );
+        values.insert(format!("{path}.user_data_text"), &mut pool.user_data);
+        let commands =
+            pool.bootstrap.iter_mut().flat_map(|one| &mut one.setup_commands).enumerate();
+        values.extend(
+            commands.map(|(at, command)| (format!("{path}.setup_commands[{at}]"), command)),
+        );
+    }
+    for (path, map) in headers {
+        values
+            .extend(map.iter_mut().map(|(name, value)| (format!("{path}.headers.{name}"), value)));
+    }
+    values.retain(|_, value| !value.is_empty());
+    values
+}
+
+pub(crate) fn hide_secrets(call: &Call, spec: &mut FleetSpec) {
+    if call.context.principal.role() != Some(TokenRole::Admin) {
+        sensitive(spec).into_values().for_each(|value| HIDDEN.clone_into(value));
+    }
+}
+
+/// Replaces the placeholders that [`hide_secrets`] left in `wanted` with the current values.
+pub(crate) fn restore_secrets(present: &FleetSpec, wanted: &mut FleetSpec) -> Result<(), Status> {
+    let mut present = present.clone();
+    let known = sensitive(&mut present);
+    for (key, value) in sensitive(wanted).into_iter().filter(|(_, value)| *value == HIDDEN) {
+        let missing = || {
+            format!(
+                "{key} is the placeholder `{HIDDEN}`, but there is no stored value to keep; \
+                 specify the actual value"
+            )
+        };
+        value.clone_from(known.get(&key).ok_or_else(|| Status::invalid_argument(missing()))?);
+    }
+    Ok(())
+}
+
+/// Prevents a pool-scoped operator from adding a pool or changing settings that affect the rest of
+/// the fleet, such as the pool's cost budget or providers.
+pub(crate) fn check_pool_operator(present: &FleetSpec, wanted: &FleetSpec) -> Result<(), Status> {
+    let sources = |pool: &PoolSpec| {
+        pool.providers
+            .iter()
+            .map(|one| (one.name.clone(), one.reservation.clone()))
+            .collect::<BTreeSet<_>>()
+    };
+    for new in &wanted.pools {
+        let key = match present.pools.iter().find(|old| old.name == new.name && !old.retiring) {
+            None => "",
+            Some(old) if old.budget != new.budget => ".budget",
+            Some(old) if old.spares_from != new.spares_from => ".spares_from",
+            Some(old) if old.workload != new.workload => ".workload",
+            Some(old) if old.notifier != new.notifier => ".notifier",
+            Some(old) if !sources(new).is_subset(&sources(old)) => ".providers",
+            Some(_) => continue,
+        };
+        return Err(Status::permission_denied(format!(
+            "only an operator of all pools may add or change pools.{}{key}",
+            new.name
+        )));
+    }
+    Ok(())
+}
+
+/// Requires the admin role to add an endpoint, a credential, or anything that runs on machines.
+/// Such a change could be used to steal secrets or to take over machines.
+pub(crate) fn require_admin_for_new_destinations(
+    call: &Call,
+    present: &FleetSpec,
+    wanted: &FleetSpec,
+) -> Result<(), Status> {
+    let principal = &call.context.principal;
+    if principal.role() == Some(TokenRole::Admin) {
+        return Ok(());
+    }
+    let issuers = |spec: &FleetSpec| spec.settings.clone().unwrap_or_default().issuers;
+    if issuers(present) != issuers(wanted) {
+        return Err(Status::permission_denied(
+            "only an admin may change or remove `identity`; `navarch config get` prints the \
+             current `identity` section",
+        ));
+    }
+    let known = destinations(present);
+    let is_new = |(key, destination): &(String, String)| {
+        !destination.is_empty() && !known.contains(&(key.clone(), destination.clone()))
+    };
+    match destinations(wanted).into_iter().find(is_new) {
+        None => Ok(()),
+        Some((key, _)) => Err(Status::permission_denied(format!(
+            "only an admin may change {key}, because it controls endpoints, secrets or what \
+             machines run; {} is not an admin",
+            principal.name()
+        ))),
+    }
+}
+
+/// Returns the security-sensitive settings of `spec` as pairs of configuration path and value.
+fn destinations(spec: &FleetSpec) -> BTreeSet<(String, String)> {
+    let providers = spec.providers.iter().flat_map(provider_destinations);
+    // SSH keys are compared across the whole fleet, so a non-admin may add a key to a pool if
+    // another pool already has that key.
+    let ssh_keys = spec.pools.iter().flat_map(|pool| &pool.ssh_keys);
+    let ssh_keys = ssh_keys.map(|key| ("ssh_keys".to_owned(), key.clone()));
+    let pools = spec.pools.iter().filter_map(|pool| {
+        let prometheus = pool.metrics.as_ref()?.prometheus.as_ref()?;
+        let sent = [&prometheus.url, &prometheus.token_env, &prometheus.password_env];
+        let key = format!("pools.{}.metrics.prometheus", pool.name);
+        Some((key, sent.map(String::as_str).join(" ")))
+    });
+    let set_ups = spec.pools.iter().filter_map(|pool| {
+        let Bootstrap { setup_commands, ssh_user, ssh_private_key_path, .. } =
+            pool.bootstrap.as_ref()?;
+        let key = format!("pools.{}.setup_commands", pool.name);
+        Some((key, format!("{ssh_user} {ssh_private_key_path} {setup_commands:?}")))
+    });
+    let first_boots = spec.pools.iter().flat_map(|pool| {
+        let keys = [("user_data_file", &pool.user_data), ("agent_package", &pool.agent_package)];
+        keys.map(|(key, value)| (format!("pools.{}.{key}", pool.name), value.clone()))
+    });
+    let images = spec.pools.iter().flat_map(|pool| {
+        let disks = pool.providers.iter().map(|entry| &entry.boot_disk).chain([&pool.boot_disk]);
+        let images = disks.flatten().map(|disk| ("image", &disk.image));
+        // Changing launch options also requires an admin, because launch templates and networks
+        // determine what a machine runs and who can reach it.
+        let options = pool.providers.iter().flat_map(|entry| &entry.launch_options);
+        let options = options.chain(&pool.launch_options).map(|(key, value)| (key.as_str(), value));
+        images.chain(options).map(|(key, one)| (format!("pools.{}.{key}", pool.name), one.clone()))
+    });
+    let settings = spec.settings.as_ref();
+    let alerts = settings
+        .and_then(|settings| settings.notifications.as_ref())
+        .map(|alerts| ("server.notifications".to_owned(), format!("{alerts:?}")));
+    let of_server = settings
+        .and_then(|settings| settings.notifier.as_ref())
+        .map(|notifier| ("server.notifier".to_owned(), notifier_destination(notifier)));
+    let of_pools = spec.pools.iter().filter_map(|pool| {
+        Some((
+            format!("pools.{}.notifier", pool.name),
+            notifier_destination(pool.notifier.as_ref()?),
+        ))
+    });
+    providers
+        .chain(ssh_keys)
+        .chain(pools)
+        .chain(set_ups)
+        .chain(first_boots)
+        .chain(images)
+        .chain(alerts)
+        .chain(of_server)
+        .chain(of_pools)
+        .collect()
+}
+
+/// Returns the security-sensitive settings of a provider and of its hosts.
+fn provider_destinations(provider: &ProviderSpec) -> Vec<(String, String)> {
+    let fields = [
+        ("url", &provider.url),
+        ("token_env", &provider.token_env),
+        ("api_key_env", &provider.api_key_env),
+        ("ca_file", &provider.ca_file),
+    ];
+    let options = provider.options.iter().map(|(key, value)| (key.as_str(), value));
+    let options = options.filter(|(key, _)| {
+        !OPERATOR_OPTIONS.contains(&key.split_once('.').map_or(*key, |(block, _)| block))
+    });
+    let set = fields.into_iter().chain(options).filter(|(_, value)| !value.is_empty());
+    let sent = set.map(|entry| format!("{entry:?}")).collect::<Vec<_>>().concat();
+    let key = format!("providers.{}", provider.name);
+    let hosts = provider.hosts.iter().map(|host| {
+        let controller =
+            [&host.bmc_url, &host.bmc_user, &host.bmc_password_env, &host.bmc_fingerprint];
+        (
+            format!("{key}.hosts"),
+            format!("{} {} {controller:?} {sent}", host.address, host.ssh_port),
+        )
+    });
+    hosts.chain([(key.clone(), sent.clone())]).collect()
+}
+
+/// Returns the notifier settings that only an admin may change, if there are any. These are all
+/// except its type and timeout, so that new keys are restricted by default.
+fn notifier_destination(notifier: &NotifierSpec) -> String {
+    let destination = NotifierSpec { r#type: String::new(), timeout_ms: 0, ..notifier.clone() };
+    if destination == NotifierSpec::default() { String::new() } else { format!("{destination:?}") }
+}
+
+#[cfg(test)]
+mod destination_tests {
+    use crate::operator::*;
+
+    #[test]
+    fn changing_the_notifier_agent_package_ssh_keys_or_image_of_a_pool_requires_admin() {
+        let of = |key: &str| {
+            let text = format!(
+                "providers: {{c: {{type: fake}}}}\npools: {{a: {{provider: c, instance_type: t, max_nodes: 1, {key}}}}}"
+            );
+            destinations(&navarch_config::parse(&text, "fleet.yaml").unwrap().fleet)
+        };
+        for key in [
+            "notifier: {type: slurm, slurm: {url: 'http://slurm.example', token_env: T}}",
+            "notifier: {type: kubernetes}",
+            "agent_package: 'https://packages.example/a.deb'",
+            "ssh_keys: [mine]",
+            "image: mine",
+        ] {
+            assert!(of(key).difference(&of("")).any(|(_, sent)| !sent.is_empty()), "{key}");
+        }
+        assert_eq!(of("min_nodes: 1"), of(""));
+    }
+
+    #[test]
+    fn changing_the_static_hosts_or_machine_images_of_a_provider_requires_admin() {
+        let of = |provider: &str| {
+            let text = format!("providers: {{c: {{{provider}}}}}");
+            destinations(&navarch_config::parse(&text, "fleet.yaml").unwrap().fleet)
+        };
+        let hosts =
+            "type: static, ssh_known_hosts_path: /k, hosts: [{address: a, instance_type: t}]";
+        let cloud = "type: aws, region: us-east-1";
+        for (provider, old, new, needs_admin) in [
+            (hosts, "static", "static, wipe_command: id", true),
+            (hosts, "ssh_known_hosts_path: /k,", "", true),
+            (hosts, "address: a", "address: b", true),
+            (hosts, "t}", "t, bmc_url: 'https://b', bmc_user: u, bmc_password_env: KEY}", true),
+            (hosts, "t}", "t, out_of_service: true}", false),
+            (cloud, "aws", "aws, images: {us-east-1: ami-1}", true),
+            (cloud, "aws", "aws, instance_profile: root", true),
+            (cloud, "aws", "aws, disk_gb: 500, prices: {p5.48xlarge: 55}", false),
+        ] {
+            let (before, after) = (of(provider), of(&provider.replace(old, new)));
+            let is_new = after.difference(&before).any(|(_, sent)| !sent.is_empty());
+            assert_eq!(is_new, needs_admin, "{old} to {new}");
+        }
+    }
+}

@@ -1,0 +1,99 @@
+use navarch_fleet::{Drain, FleetState, LogTime, Node, Operation, SchedulingState, Step};
+use navarch_proto::{
+    api::{EndAdoptionRequest, EndAdoptionResponse},
+    fleet::{EndAdoption, proposal::Kind},
+};
+use tonic::Status;
+
+use super::adopt_mode::unknown_agents;
+use crate::{
+    call::{Answer, Api, Call},
+    durations::relative,
+};
+
+/// The name of the controller that lists the providers' machines after a snapshot restore.
+const ADOPTER: &str = "adopter";
+/// The maximum number of entries in each list of the response.
+const MAX_LINES: usize = 1_000;
+
+/// Ends adopt mode, the pause in launches and terminations after a snapshot restore. A dry run only
+/// reports the consequences.
+pub(crate) async fn end_adoption(
+    call: Call,
+    request: EndAdoptionRequest,
+) -> Result<Answer<EndAdoptionResponse>, Status> {
+    let view = call.api.store.view();
+    let mut message = forecast(&call.api, &view.fleet);
+    if request.dry_run {
+        return match view.fleet.adoption() {
+            Some(_) => Ok(Answer { message, index: view.index }),
+            None => Err(Status::failed_precondition(
+                "the fleet is not in adopt mode (the mode that follows a snapshot restore), so \
+                 there is nothing to end",
+            )),
+        };
+    }
+    // The safety checks apply only while adopt mode (the pause after a restore) is active. If it
+    // has ended, the request is still proposed, because it may be a retry of the request that ended
+    // it.
+    if view.fleet.adoption().is_some() && !message.objections.is_empty() && !request.force {
+        return Err(Status::failed_precondition(format!(
+            "adopt mode (the pause after a snapshot restore) should not end yet: {}; resolve \
+             this, or end it anyway with --force",
+            message.objections.join("; ")
+        )));
+    }
+    let author = call.operator_once("EndAdoption", &request);
+    let committed = call.propose(Kind::EndAdoption(EndAdoption {}), &author).await?;
+    message.ended = true;
+    Ok(Answer { message, index: committed.index })
+}
+
+fn forecast(api: &Api, fleet: &FleetState) -> EndAdoptionResponse {
+    let mut message = fleet.forecast();
+    (message.unknown_agents, message.unknown_agent_ids) = unknown_agents(api, fleet);
+    let silent =
+        fleet.nodes().filter(|node| !node.is_gone() && api.liveness.of(node.number).seen_ms == 0);
+    message.silent_nodes = silent.map(|node| node.id.to_string()).collect();
+    message.objections = objections(api);
+    let now = api.store.log_time();
+    message.disruptions = fleet.nodes().filter_map(|node| disruption(node, now)).collect();
+    let EndAdoptionResponse { terminations, unregistered, silent_nodes, disruptions, .. } =
+        &mut message;
+    [terminations, unregistered, silent_nodes, disruptions].into_iter().for_each(truncate_lines);
+    message
+}
+
+/// Describes a drain or repair that can kill the node's jobs once adopt mode (the pause after a
+/// restore) ends. A drain's deadline keeps running in that mode, although the workload scheduler is
+/// not notified of the drain.
+pub(crate) fn disruption(node: &Node, now: LogTime) -> Option<String> {
+    if let SchedulingState::Draining(Drain { deadline: Some(at), drained: false, .. }) =
+        node.administrative
+    {
+        let is = if at <= now { "was" } else { "is" };
+        return Some(format!("{}: the deadline of its drain {is} {}", node.id, relative(at, now)));
+    }
+    let operation = node.operation().filter(|one| one.goal.ends_work())?;
+    let Operation { id, cause, goal, .. } = operation;
+    (*goal != Step::Terminate).then(|| format!("{}: {goal} by operation {id} ({cause})", node.id))
+}
+
+/// Returns the reasons not to end adopt mode (the pause after a snapshot restore). Until the
+/// machines of every provider have been listed, unknown machines could keep running and incur cost.
+fn objections(api: &Api) -> Vec<String> {
+    let reports = (api.reports)();
+    match reports.iter().find(|report| report.controller == ADOPTER) {
+        None => vec!["the current leader has not listed the providers' machines yet".to_owned()],
+        Some(report) if report.failed > 0 => vec![report.last_error.clone()],
+        Some(_) => Vec::new(),
+    }
+}
+
+fn truncate_lines(lines: &mut Vec<String>) {
+    let more = lines.len().saturating_sub(MAX_LINES);
+    if more > 0 {
+        lines.truncate(MAX_LINES);
+        lines.push(format!("and {more} more"));
+    }
+}

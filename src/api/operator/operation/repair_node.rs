@@ -1,0 +1,154 @@
+use bytes::Bytes;
+use navarch_fleet::{
+    Cause, FleetState, LIFECYCLE_LEVEL, LogTime, Node, OperationId, RepairAction, Step,
+};
+use navarch_proto::{
+    api::{RepairNodeRequest, RepairNodeResponse},
+    fleet::{CreateOperation, proposal::Kind},
+    frame,
+};
+use navarch_store::Author;
+use tonic::Status;
+
+use super::operations;
+use crate::{
+    call::{Answer, Call, require_node_id, unknown_node},
+    compat::repair_request::mark_unhealthy,
+    operator::explain::outlook,
+};
+
+/// Starts a node repair.
+pub(crate) async fn repair_node(
+    call: Call,
+    request: RepairNodeRequest,
+) -> Result<Answer<RepairNodeResponse>, Status> {
+    require_node_id(&request.node_id)?;
+    let author = call.operator_once("RepairNode", &request);
+    let fleet = call.api.store.view().fleet;
+    let node = fleet.node(&request.node_id).ok_or_else(|| unknown_node(&request.node_id))?;
+    let action = RepairAction::named(&request.action).ok_or_else(|| {
+        let known = RepairAction::ALL.map(RepairAction::name).join(", ");
+        Status::invalid_argument(format!(
+            "{:?} is not a repair action; use one of {known}",
+            request.action
+        ))
+    })?;
+    check(&fleet, node, action).map_err(Status::failed_precondition)?;
+    if request.dry_run {
+        return dry_run(&call, node, action);
+    }
+    let reason = match request.reason.as_str() {
+        "" => format!("{} requested {}", author.actor, action.name()),
+        reason => reason.to_owned(),
+    };
+    if !fleet.has_operations() {
+        return mark_unhealthy(&call, &fleet, node, action, reason, &author).await;
+    }
+    let create = CreateOperation {
+        node_id: request.node_id,
+        cause: Cause::Operator.to_string(),
+        action: request.action,
+        reason,
+    };
+    create_operation(&call, create, &author).await
+}
+
+fn dry_run(
+    call: &Call,
+    node: &Node,
+    action: RepairAction,
+) -> Result<Answer<RepairNodeResponse>, Status> {
+    let view = call.api.store.view();
+    let checked = view.fleet.check_repair_request(node, Step::of_repair(action), call.now());
+    checked.map_err(Status::failed_precondition)?;
+    let next = match crate::operator::instance::adopt_mode::suspension(&view.fleet) {
+        Some(why) => format!("{} would be requested, but would not start: {why}", action.name()),
+        None => format!(
+            "{} would be requested at once, and would wait up to {} for jobs",
+            action.name(),
+            navarch_config::format_millis(view.fleet.repair_wait_ms(node))
+        ),
+    };
+    let message = RepairNodeResponse { next, node_id: node.id.to_string(), ..Default::default() };
+    Ok(Answer { message, index: view.index })
+}
+
+/// Returns the feature level that a repair request needs. A leader of an earlier release would
+/// ignore `dry_run`.
+pub(crate) fn level_of_repair(frame: &Bytes) -> u32 {
+    let request = frame::decode::<RepairNodeRequest>(frame.clone());
+    if request.is_ok_and(|request| request.dry_run) { LIFECYCLE_LEVEL } else { 1 }
+}
+
+async fn create_operation(
+    call: &Call,
+    create: CreateOperation,
+    author: &Author,
+) -> Result<Answer<RepairNodeResponse>, Status> {
+    let node_id = create.node_id.clone();
+    let committed = call.propose(Kind::CreateOperation(create), author).await?;
+    let id = OperationId(committed.accepted.operation_id);
+    let next = operations::info(call, &call.local_view(), id).as_ref().map(outlook);
+    let message = RepairNodeResponse {
+        next: next.unwrap_or_default(),
+        operation_id: id.to_string(),
+        node_id,
+        ..RepairNodeResponse::default()
+    };
+    Ok(Answer { message, index: committed.index })
+}
+
+/// Checks that the repair action can be performed on the node.
+fn check(fleet: &FleetState, node: &Node, action: RepairAction) -> Result<(), String> {
+    let (id, name) = (&node.id, action.name());
+    if node.is_gone() {
+        return Err(format!("node {id} is terminated: there is nothing to repair"));
+    }
+    let pool = node.instance_id.as_ref().and(node.pool.as_ref());
+    let held = pool.and_then(|pool| fleet.pool(pool.as_str())).filter(|pool| pool.paused);
+    if let Some(pool) = held {
+        return Err(format!(
+            "pool {} is paused, so no repairs run in it; run `navarch pool resume {}` first",
+            pool.name, pool.name
+        ));
+    }
+    if let Some(one) = fleet.instance_of(node).filter(|one| fleet.is_observed(one)) {
+        let provider = &one.provider;
+        return Err(format!(
+            "provider {provider} is in observe mode; remove `mode: observe` from its configuration \
+             first"
+        ));
+    }
+    // While the fleet is suspended, such as after a snapshot restore, a repair is rejected below
+    // feature level 2. From level 2 on, it is accepted and waits until the fleet is resumed.
+    if let Some(why) =
+        crate::operator::instance::adopt_mode::suspension(fleet).filter(|_| !fleet.has_operations())
+    {
+        return Err(format!("no repair can start: {why}"));
+    }
+    match action {
+        RepairAction::Replace if node.instance_id.is_none() => Err(format!(
+            "node {id} is a standalone node that Navarch did not launch, so it cannot be replaced"
+        )),
+        RepairAction::RepairHost if node.instance_id.is_none() => Err(format!(
+            "node {id} is a standalone node that Navarch did not launch; report the host to its \
+             provider yourself"
+        )),
+        RepairAction::RepairHost if node.boot_id().is_empty() => Err(format!(
+            "the agent of node {id} reports no boot id, which is needed to detect the end of a \
+             repair; upgrade the agent"
+        )),
+        RepairAction::RepairHost | RepairAction::Replace => Ok(()),
+        _ if node.is_lost() => {
+            let at = LogTime::to_timestamp(fleet.log_time());
+            Err(format!(
+                "node {id} is lost as of {at}: its agent cannot receive the {name} command"
+            ))
+        }
+        _ if !node.allows_repair(action) => Err(format!(
+            "the agent of node {id} is not configured to run {name}; start it with --diagnostic \
+             \"{name}=/PROGRAM\""
+        )),
+        RepairAction::ResetGpu | RepairAction::Reboot => Ok(()),
+    }
+}

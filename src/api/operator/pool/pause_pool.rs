@@ -1,0 +1,60 @@
+use bytes::Bytes;
+use navarch_fleet::{FleetState, LogTime, Node};
+use navarch_proto::{
+    api::{PausePoolRequest, PausePoolResponse},
+    fleet::{PausePool, proposal::Kind},
+    frame,
+};
+use tonic::Status;
+
+use super::get_pool::pool_info;
+use crate::{
+    call::{Answer, Call},
+    durations::relative,
+};
+
+/// Pauses or resumes a pool.
+pub(crate) async fn pause_pool(
+    call: Call,
+    request: PausePoolRequest,
+) -> Result<Answer<PausePoolResponse>, Status> {
+    let author = call.operator_once("PausePool", &request);
+    let until_ms = match request.duration_ms {
+        0 => 0,
+        duration => call.api.store.log_time().plus_ms(duration).as_ms(),
+    };
+    let pause = PausePool {
+        pool: request.name.clone(),
+        paused: request.paused,
+        reason: request.reason,
+        until_ms,
+        pool_revision: 0,
+    };
+    let committed = call.propose(Kind::PausePool(pause), &author).await?;
+    let fleet = call.api.store.view().fleet;
+    let pool = Some(pool_info(&call, &fleet, &request.name)?);
+    let warnings =
+        if request.paused { Vec::new() } else { overdue_drains(&fleet, &request.name, call.now()) };
+    Ok(Answer { message: PausePoolResponse { pool, warnings }, index: committed.index })
+}
+
+/// Returns a warning for each drain in the pool whose deadline has passed. This reads
+/// the operation's deadline, because the node's is only restored by a later log entry.
+pub(crate) fn overdue_drains(fleet: &FleetState, pool: &str, now: LogTime) -> Vec<String> {
+    fleet.nodes_in_pool(pool).filter_map(|node| overdue_drain(fleet, node, now)).collect()
+}
+
+pub(crate) fn overdue_drain(fleet: &FleetState, node: &Node, now: LogTime) -> Option<String> {
+    let operation = node.operation().filter(|operation| !operation.has_acted())?;
+    let deadline = fleet.drain_deadline(node, operation, now).filter(|at| *at <= now)?;
+    // A drained node is included, because jobs can outlast a drain or start after it.
+    let (id, when) = (&node.id, relative(deadline, now));
+    Some(format!("the drain deadline of node {id} was {when}, so any jobs on it may be ended now"))
+}
+
+/// Returns the feature level that a pause request needs. A leader at level 0 would ignore the
+/// duration and pause indefinitely.
+pub(crate) fn level_of_pause(frame: &Bytes) -> u32 {
+    let request = frame::decode::<PausePoolRequest>(frame.clone());
+    request.map_or(0, |request| u32::from(request.duration_ms != 0))
+}
