@@ -76,9 +76,7 @@ impl IncompleteRegistrations {
         if !is_due || !can_register_safely(fleet, node, metrics) {
             return None;
         }
-        let spacing = Duration::from_secs(1) / fleet.settings().max_registrations_per_second.max(1);
-        let now = Duration::from_millis(now_ms);
-        let delay = records.turns.take(now, spacing, MAX_DELAY)? - now;
+        let delay = records.take_turn(now_ms, fleet.settings().max_registrations_per_second)?;
         let requests_left = record.requests_left - 1;
         let next_request_ms = now_ms.saturating_add(REPEAT_AFTER_MS);
         records.nodes.insert(node.number.0, Record { requests_left, next_request_ms, ..record });
@@ -99,6 +97,13 @@ impl Records {
         let record = Record { incarnation: node.incarnation, requests_left, next_request_ms: 0 };
         self.nodes.insert(node.number.0, record);
         record
+    }
+
+    /// Returns the delay until the next free registration time, unless that is too far away.
+    fn take_turn(&mut self, now_ms: u64, per_second: u32) -> Option<Duration> {
+        let spacing = Duration::from_secs(1) / per_second.max(1);
+        let now = Duration::from_millis(now_ms);
+        Some(self.turns.take(now, spacing, MAX_DELAY)? - now)
     }
 }
 
