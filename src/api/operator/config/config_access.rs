@@ -241,7 +241,7 @@ fn notifier_destination(notifier: &NotifierSpec) -> String {
 
 #[cfg(test)]
 mod destination_tests {
-    use crate::operator::*;
+    use super::*;
 
     #[test]
     fn changing_the_notifier_agent_package_ssh_keys_or_image_of_a_pool_requires_admin() {
