@@ -3,6 +3,7 @@ use std::{collections::BTreeSet, net::IpAddr, path::PathBuf, time::Duration};
 use crate::{
     log_store::{ENTRY_BYTES_MAX, MemoryDisk},
     replica_error::StartError,
+    tls::TlsFiles,
 };
 
 /// The maximum number of initial replicas. Higher IDs are reserved for replicas added later.
@@ -252,17 +253,6 @@ impl Default for Limits {
             feature_level: u32::MAX,
         }
     }
-}
-
-/// PEM files for mutual TLS on the peer port.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct TlsFiles {
-    /// The certificate of the CA that signed every replica's certificate.
-    pub ca: PathBuf,
-    /// This replica's certificate.
-    pub certificate: PathBuf,
-    /// This replica's private key.
-    pub key: PathBuf,
 }
 
 /// Returns the host of `HOST:PORT`, without the brackets of an IPv6 address.

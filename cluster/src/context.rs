@@ -20,7 +20,7 @@ use crate::{
     levels::Levels,
     log_store::SyncMeter,
     replica_id::ReplicaId,
-    state_check::StateCheck,
+    state_check::hashes::StateCheck,
     transport::Channels,
     types::{ReplicaInfo, StoredMembership},
     vitals::AllVitals,

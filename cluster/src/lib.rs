@@ -67,7 +67,7 @@ mod vitals;
 mod wall_clock;
 
 pub use config::{
-    InitialReplica, Limits, MAX_INITIAL_REPLICAS, ReplicaConfig, StorageKind, Timings, TlsFiles,
+    InitialReplica, Limits, MAX_INITIAL_REPLICAS, ReplicaConfig, StorageKind, Timings,
 };
 pub use context::StopReason;
 pub use error::StoreError;
@@ -94,5 +94,5 @@ pub use state_machine::{
     ApplyFault, InstallError, StateMachine, StateSnapshot, StateSnapshot as Image,
 };
 pub use status::{GroupStatus, ReplicaStatus, Role};
-pub use tls::{TlsError, TlsInitError, TlsInitReport, init_tls, init_tls_for};
+pub use tls::{TlsError, TlsFiles, TlsInitError, TlsInitReport, init_tls, init_tls_for};
 pub use vitals::{PeerReport, Vitals};

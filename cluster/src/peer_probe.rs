@@ -5,8 +5,7 @@ use navarch_host::{Clock, SystemNetwork};
 use navarch_proto::peer;
 
 use crate::{
-    config::TlsFiles,
-    tls::{PeerTls, TlsError},
+    tls::{PeerTls, TlsError, TlsFiles},
     transport::{Channels, Lane},
 };
 

@@ -4,9 +4,11 @@
 //! |---|---|
 //! | this module | loading and reloading certificates, and both sides of the handshake |
 //! | `dates` | accepting certificates outside their validity period |
+//! | `files` | the paths of the PEM files |
 //! | `init` | creating a CA and one certificate per replica |
 
 mod dates;
+mod files;
 mod init;
 
 use std::{
@@ -28,10 +30,10 @@ use rustls::{
 };
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
+pub use files::TlsFiles;
 pub use init::{TlsInitError, TlsInitReport, init_tls, init_tls_for};
 
 use self::dates::AnyDate;
-use crate::config::TlsFiles;
 
 /// The ALPN protocol ID of HTTP/2.
 const HTTP_2: &[u8] = b"h2";

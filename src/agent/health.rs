@@ -6,11 +6,8 @@ use navarch_proto::api::ReportHealthRequest;
 use tonic::Code;
 
 use super::{
-    checks::check_all,
-    outbox::Batch,
-    recent_events::RecentEvents,
-    repeated_reports::is_healthy,
-    shared::{Shared, jittered},
+    checks::check_all, jitter::jittered, outbox::Batch, recent_events::RecentEvents,
+    repeated_reports::is_healthy, shared::Shared,
 };
 
 /// Maximum number of events in one health report.

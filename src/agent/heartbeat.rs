@@ -9,11 +9,7 @@ use navarch_proto::{
     timestamp::from_unix_ms,
 };
 
-use super::{
-    gpu_processes, polls,
-    shared::{Shared, jittered},
-    system::System,
-};
+use super::{gpu_processes, jitter::jittered, polls, shared::Shared, system::System};
 
 /// Timeout for one heartbeat. Heartbeats that wait for a leader all arrive when one is elected, so
 /// this timeout bounds the burst after an outage. A node is considered lost after three intervals

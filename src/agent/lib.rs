@@ -12,8 +12,8 @@
 //! | `health`, `checks`, `check_requests`, `recent_events`, `repeated_reports` | Reports health events and, separately, the configured health checks |
 //! | `outbox/` | Stores health events until the group acknowledges them |
 //! | `kernel_log/` | Reads XIDs from the kernel log |
-//! | [`NoticeSource`] (`notices`), `notice_reader`, `notice_dates` | Polls the cloud for interruption notices |
-//! | `polls`, `commands`, `command_history`, `diagnostic`, `diagnostic_socket` | Executes each node command once |
+//! | [`NoticeSource`] (`notice_source`), `notices`, `notice_reader`, `notice_dates` | Polls the cloud for interruption notices |
+//! | `polls`, `poll_route`, `commands`, `command_history`, `diagnostic`, `diagnostic_socket` | Executes each node command once |
 //! | `repair` | GPU resets and reboots |
 //! | `dcgm/` | Polls DCGM's health watches |
 //! | [`MachineOptions`] (`machine/`) | Checks fabric ports, NVLink, PCIe, memory and disks, and runs custom checks |
@@ -44,16 +44,20 @@ pub mod gpu;
 mod gpu_processes;
 mod health;
 pub mod heartbeat;
+mod jitter;
 mod kernel_log;
 mod machine;
 mod machine_id;
 mod node_agent;
 mod notice_dates;
 mod notice_reader;
+mod notice_source;
 mod notices;
 mod outage;
 mod outbox;
+mod poll_route;
 mod polls;
+mod process_reports;
 mod recent_events;
 mod registration;
 mod renewal;
@@ -72,5 +76,5 @@ pub use error::AgentError;
 pub use machine::{MachineOptions, MachineReport, check_once};
 pub use machine_id::machine_id;
 pub use node_agent::Agent;
-pub use notices::NoticeSource;
+pub use notice_source::NoticeSource;
 pub use outbox::OutboxBounds;

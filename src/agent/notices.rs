@@ -1,6 +1,5 @@
 use std::{collections::BTreeSet, time::Duration};
 
-use navarch_host::Clock;
 use navarch_proto::{
     api::{HealthEvent, HealthEventType, NoticeSet},
     timestamp::from_unix_ms,
@@ -8,7 +7,8 @@ use navarch_proto::{
 
 use super::{
     notice_dates::NoticeDates,
-    notice_reader::{Cloud, Notice, NoticeReader},
+    notice_reader::{Notice, NoticeReader},
+    notice_source::NoticeSource,
     outbox::{EventBatch, EventSource},
     shared::Shared,
     system::boot_id,
@@ -19,38 +19,6 @@ use super::{
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// Number of consecutive failed polls before a warning is logged.
 const WARN_AFTER_FAILURES: u32 = 12;
-
-/// The cloud's instance metadata service, which announces interruptions and maintenance. It is
-/// reachable only from the machine itself.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct NoticeSource {
-    cloud: Cloud,
-    url: String,
-}
-
-impl NoticeSource {
-    /// The metadata service of AWS.
-    pub fn aws() -> Self {
-        Self { cloud: Cloud::Aws, url: "http://169.254.169.254".to_owned() }
-    }
-
-    /// The metadata service of Google Cloud.
-    pub fn gcp() -> Self {
-        Self { cloud: Cloud::Gcp, url: "http://metadata.google.internal".to_owned() }
-    }
-
-    /// Returns the provider's ID for this machine.
-    pub(super) async fn machine_id(&self, clock: &Clock) -> Result<String, String> {
-        let dates = NoticeDates::default();
-        NoticeReader::new(self.cloud, &self.url, clock.clone(), dates)?.machine_id().await
-    }
-
-    /// Overrides the metadata service's URL, for example to use a proxy.
-    #[must_use]
-    pub fn at(self, url: impl Into<String>) -> Self {
-        Self { url: url.into(), ..self }
-    }
-}
 
 /// Polls for the cloud's interruption and maintenance notices until the agent stops. Every report
 /// of check results lists all current notices. Each notice is also sent once as a health event, for

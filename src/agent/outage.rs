@@ -7,7 +7,7 @@ use std::time::Duration;
 use navarch_host::Clock;
 use tokio::sync::{Notify, watch};
 
-use super::shared::jittered;
+use super::jitter::jittered;
 
 /// The number of consecutive failed heartbeats that indicates an outage. One failure is normal
 /// during an election.

@@ -1,18 +1,13 @@
 //! Long polls for commands. The agent detects a dead replica by its heartbeats, not by HTTP/2
 //! pings.
 
-use std::{
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{sync::PoisonError, time::Duration};
 
 use navarch_client::{CallOptions, rpc::PollCommands};
-use navarch_host::Instant;
 use navarch_proto::api::{NodeCommand, PollCommandsRequest};
-use tokio::sync::Notify;
 use tonic::Code;
 
-use super::shared::{Shared, jittered};
+use super::{jitter::jittered, shared::Shared};
 
 /// The maximum duration of a long poll that a replica allows.
 const MAX_POLL: Duration = Duration::from_secs(300);
@@ -22,32 +17,6 @@ const POLLS_BEFORE_GROWTH: u32 = 100;
 /// The minimum number of heartbeat intervals between reconnections for load rebalancing. It
 /// prevents a reconnect loop if a load balancer chooses the same replica every time.
 const INTERVALS_BETWEEN_RECONNECTS: u32 = 4;
-
-/// Ends the current command poll when a heartbeat fails or is answered by a different replica,
-/// because the poll may then be waiting on the wrong connection.
-#[derive(Default)]
-pub(super) struct PollRoute {
-    changed: Notify,
-    /// The replica that answered the last heartbeat.
-    endpoint: Mutex<Option<Arc<str>>>,
-    moved_at: Mutex<Option<Instant>>,
-}
-
-impl PollRoute {
-    /// Ends the current poll, if there is one.
-    pub(super) fn restart(&self) {
-        self.changed.notify_waiters();
-    }
-
-    /// Records the replica that answered a heartbeat, or `None` if it failed.
-    pub(super) fn follow(&self, endpoint: Option<&Arc<str>>) {
-        let mut last = self.endpoint.lock().unwrap_or_else(PoisonError::into_inner);
-        if endpoint.is_none() || last.as_ref().is_some_and(|last| Some(last) != endpoint) {
-            self.restart();
-        }
-        *last = endpoint.cloned().or(last.take());
-    }
-}
 
 /// Moves the agent to a new connection, unless it did so recently.
 pub(super) fn reconnect(shared: &Shared) {
@@ -130,8 +99,6 @@ impl Poller {
 
 #[cfg(test)]
 mod tests {
-    use futures::FutureExt as _;
-
     use super::*;
 
     #[test]
@@ -145,21 +112,5 @@ mod tests {
         }
         (0..5 * POLLS_BEFORE_GROWTH).for_each(|_| poller.succeeded());
         assert_eq!(poller.limit, MAX_POLL);
-    }
-
-    #[test]
-    fn long_poll_for_commands_is_canceled_when_a_heartbeat_fails_or_switches_replicas() {
-        let route = PollRoute::default();
-        for (endpoint, ends) in [
-            (Some("a"), false),
-            (Some("a"), false),
-            (None, true),
-            (Some("b"), true),
-            (Some("b"), false),
-        ] {
-            let changed = route.changed.notified();
-            route.follow(endpoint.map(Arc::from).as_ref());
-            assert_eq!(changed.now_or_never().is_some(), ends, "{endpoint:?}");
-        }
     }
 }

@@ -9,7 +9,8 @@ use tonic::Code;
 
 use super::{
     AgentError,
-    shared::{Settings, Shared, jittered},
+    jitter::jittered,
+    shared::{Settings, Shared},
     system::{self, System},
 };
 

@@ -23,7 +23,8 @@ use super::{
     machine::Monitor,
     outage::Outage,
     outbox::Outbox,
-    polls::PollRoute,
+    poll_route::PollRoute,
+    process_reports::ProcessReports,
     repeated_reports::RepeatedReports,
 };
 
@@ -65,7 +66,7 @@ pub(super) struct Shared {
     pub(super) check_requests: CheckRequests,
     pub(super) repeated_reports: RepeatedReports,
     pub(super) poll_route: PollRoute,
-    pub(super) process_reports: super::gpu_processes::ProcessReports,
+    pub(super) process_reports: ProcessReports,
     pub(super) outage: Outage,
     /// The minimum interval for polling local state, such as GPU events.
     pub(super) least_local_interval: Duration,
@@ -157,7 +158,7 @@ impl Shared {
             repeated_reports: RepeatedReports::default(),
             outage: Outage::default(),
             poll_route: PollRoute::default(),
-            process_reports: super::gpu_processes::ProcessReports::default(),
+            process_reports: ProcessReports::default(),
             least_local_interval: Duration::ZERO,
             notice_set: Mutex::new(None),
             repair_wait: Mutex::new(None),
@@ -309,9 +310,4 @@ impl Shared {
 fn seconds(seconds: i32) -> Duration {
     let seconds = u64::try_from(seconds).unwrap_or(0).max(1);
     Duration::from_secs(seconds).min(MAX_INTERVAL)
-}
-
-/// Returns `duration` multiplied by a random factor between `low` and 1.
-pub(super) fn jittered(duration: Duration, low: f64) -> Duration {
-    duration.mul_f64(rand::random_range(low..=1.0))
 }

@@ -26,18 +26,17 @@ use uuid::Builder;
 
 use super::{
     agent::{
-        clock_skew::ClockSkews, machine_checks::Majorities, rebalancer::Rebalancer,
-        unchanged_reports::PendingReports,
+        clock_skew::ClockSkews, majorities::Majorities, pending_reports::PendingReports,
+        rebalancer::Rebalancer,
     },
     auth::{
         principal::Principal,
         state::AuthState,
         warnings::{SecuritySettings, peer_warnings, warnings},
     },
-    dispatch::{eligibility::publish_lineage, overload::report_refusals, state::DispatchState},
+    dispatch::state::DispatchState,
     errors,
     metrics::{
-        disk::publish_vitals,
         pool_history::{Sample, mean_utilization},
         state::MetricsState,
     },
@@ -194,32 +193,6 @@ impl Api {
     #[doc(hidden)]
     pub fn set_delivery(&self, delivery: AgentDelivery) {
         let _ = self.delivery.set(delivery);
-    }
-
-    /// Runs the API's background tasks until `stop` is canceled: waking command polls, balancing
-    /// agents, recording command deliveries and failed authentication, sampling pool sizes, and
-    /// publishing disk usage, refused clients and the group's lineage.
-    pub async fn run(self: Arc<Self>, stop: CancellationToken) {
-        let (Self { store, liveness, auth, dispatch, metrics, .. }, replica) =
-            (&*self, self.replica());
-        let data_dir = auth.settings.get().map(|settings| settings.data_dir.as_path());
-        tokio::join!(
-            Arc::clone(&dispatch.waiters).run(store.clone(), stop.clone()),
-            stop.run_until_cancelled(dispatch.waiters.watch_leader(replica, store.clock())),
-            stop.run_until_cancelled(publish_lineage(&self)),
-            stop.run_until_cancelled(report_refusals(&self)),
-            stop.run_until_cancelled(self.rebalancer.run(&self)),
-            stop.run_until_cancelled(dispatch.deliveries.run(store, replica)),
-            stop.run_until_cancelled(auth.failures.run(store, replica)),
-            stop.run_until_cancelled(metrics.pool_history.run(
-                store,
-                liveness,
-                &metrics.gpus,
-                data_dir,
-                &self.spawner
-            )),
-            stop.run_until_cancelled(publish_vitals(replica, store.clock(), &auth.settings)),
-        );
     }
 
     /// Returns this replica's backup results, which the backup controller updates.

@@ -13,10 +13,11 @@
 //! | context | `call`: [`Api`] and the per-call context that a handler receives |
 //! | handlers | `agent`, `operator`, `group`: one service each, with one file per method |
 //! | routing | `dispatch::routes` (the method table), `dispatch::dispatcher`, `dispatch::relay` |
-//! | entry points | `auth::authorizer`, `endpoints` (probes, events), `metrics::registry`, `ui`, `local` |
+//! | entry points | `auth::authorizer`, `endpoints` (probes, events), `metrics::registry`, `ui`, `local`, `background` |
 
 mod agent;
 mod auth;
+mod background;
 mod call;
 mod compat;
 mod dispatch;

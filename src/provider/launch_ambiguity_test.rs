@@ -17,8 +17,8 @@ use tokio::{
 
 use super::{
     Machine, Order, OrderSpec, Provider, ProviderError, RetryAdvice, aws::AwsProvider,
-    docker::DockerProvider, gcp::GcpProvider, kubernetes::KubernetesProvider,
-    lambda::LambdaProvider, registry::Environment,
+    docker::DockerProvider, environment::Environment, gcp::GcpProvider,
+    kubernetes::KubernetesProvider, lambda::LambdaProvider,
 };
 use crate::cloud::Caller;
 

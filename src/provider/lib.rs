@@ -54,6 +54,7 @@ mod custom;
 mod docker;
 #[doc(hidden)]
 pub mod drift;
+mod environment;
 mod error;
 mod gcp;
 mod guarded;

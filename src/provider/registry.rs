@@ -11,6 +11,7 @@ use navarch_host::{Clock, Spawner, panic_message};
 use navarch_proto::fleet::ProviderSpec;
 use secrecy::SecretString;
 
+pub use super::environment::Environment;
 use super::{
     CustomProviders, Provider,
     aws::AwsProvider,
@@ -26,9 +27,6 @@ use super::{
     lambda::LambdaProvider,
     static_hosts::StaticProvider,
 };
-
-/// A function that looks up an environment variable.
-pub type Environment = Arc<dyn Fn(&str) -> Option<String> + Send + Sync>;
 
 /// The replica's resources and settings that are needed to build a provider.
 pub struct BuildContext {

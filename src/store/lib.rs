@@ -28,6 +28,7 @@ mod consensus;
 mod error;
 #[doc(hidden)]
 pub mod group_problems;
+mod heartbeat_timing;
 #[doc(hidden)]
 pub mod held_orphans;
 pub mod leader;

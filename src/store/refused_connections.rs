@@ -9,7 +9,7 @@ use std::{
 
 use navarch_fleet::FleetState;
 
-use crate::liveness::{interval_hint_ms, timeout_ms};
+use crate::heartbeat_timing::{interval_hint_ms, timeout_ms};
 
 /// Tracks whether a replica is refusing connections or deferring registrations. If so, an agent may
 /// be silent only because it was turned away.

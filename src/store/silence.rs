@@ -4,7 +4,10 @@
 
 use navarch_fleet::{FleetState, LogTime, Node};
 
-use crate::liveness::{Liveness, interval_hint_ms, timeout_ms};
+use crate::{
+    heartbeat_timing::{interval_hint_ms, timeout_ms},
+    liveness::Liveness,
+};
 
 /// The maximum delay before a heartbeat is replicated to the followers.
 const DIGEST_MS: u64 = 10_000;

@@ -11,12 +11,14 @@
 //! | [`links`] | proxies between all processes that block or delay traffic per direction |
 //! | `network`, `membership` | a group's proxies; adding and removing replicas |
 //! | `cpu_limit` | a limit on the CPU time of a process |
-//! | `replica_paths` | a replica's ports, files and configuration |
+//! | `clients` | calls to a group's replicas as an operator |
+//! | `replica_paths`, `replica_config` | a replica's ports, files and configuration |
 //! | [`Security`] (`security`) | the certificates and tokens of a group with TLS |
 //! | [`http`] | a minimal HTTP client for probes |
 //! | [`free_ports`], [`navarch_program`], [`named_program`] | finding free ports and binaries |
 
 mod agents;
+mod clients;
 mod cloud_api;
 mod cpu_limit;
 mod group;
@@ -29,6 +31,7 @@ mod ports;
 mod process;
 mod program;
 mod proxy;
+mod replica_config;
 mod replica_paths;
 mod security;
 mod watch;

@@ -15,6 +15,7 @@ use tokio::sync::watch;
 use super::{
     churn::Churn,
     cloud::CloudModel,
+    fault::FaultKind,
     network::address_of,
     partial_faults,
     recovery_phase::RecoveryPhase,
@@ -31,7 +32,7 @@ use crate::{
     members::Members,
     operator::Operator,
     record::InvariantRecord,
-    trial::Trial,
+    trial::{Trial, WRITE_LIMIT},
     wait::until,
 };
 
@@ -121,7 +122,7 @@ impl Judge {
         })
         .await?;
         let trial = Trial::new(&self.host, client.clone(), workload.history(), WORKLOAD.writers);
-        let trial = partial_faults::try_one(&self, trial).await?;
+        let trial = try_partial_fault(&self, trial).await?;
         self.host.clock.sleep(LOAD_AFTER_HEALING).await;
         let history = workload.stop().await;
         self.trace.log(format_args!("clients have stopped"));
@@ -224,4 +225,32 @@ impl Members for Judge {
 
 fn options() -> CallOptions {
     CallOptions::within(LIMIT)
+}
+
+/// Runs `trial` with one random partial fault.
+async fn try_partial_fault(
+    judge: &Judge,
+    mut trial: Trial,
+) -> Result<[InvariantRecord; 2], ChaosError> {
+    let Judge { hosts, rng, trace, .. } = judge;
+    trial.expect_recovery("all faults").await;
+    let kind = FaultKind::PARTIAL_FAULTS[rng.below(FaultKind::PARTIAL_FAULTS.len())];
+    let leader = hosts.iter().position(Replica::leads).unwrap_or(0);
+    // Half of the victims are leaders.
+    let victim = (leader + rng.below(2)) % hosts.len();
+    let fault = format!(
+        "{kind} on {:?} while {} leads",
+        partial_faults::start(kind, hosts, victim),
+        hosts[leader].name
+    );
+    trace.log(format_args!("trial of {fault}"));
+    let crash = async {
+        let healthy = hosts.iter().filter(|other| other.index != victim);
+        healthy.max_by_key(|other| other.leads()).inspect(|other| other.request_crash(WRITE_LIMIT));
+        Ok(())
+    };
+    trial.check(&fault, crash).await?;
+    partial_faults::end(hosts);
+    trial.expect_recovery(&fault).await;
+    Ok(trial.records())
 }

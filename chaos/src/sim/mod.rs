@@ -10,7 +10,7 @@
 //! | `replica` | one replica's environment and restarts |
 //! | `network`, `tasks` | adapters from turmoil's network and executor to a replica's host traits |
 //! | `cloud` | a cloud model with faults and an audit log |
-//! | `partial_faults`, `firewall` | replicas that half work, and the checks of availability and redundancy |
+//! | `partial_faults`, `firewall` | replicas that half work |
 //! | `revocation` | checks that revoked tokens are rejected |
 //! | `churn` | generates work for the controllers |
 //! | `judge`, `recovery_phase` | the workload and checks; the wait for convergence |

@@ -4,13 +4,7 @@ use std::time::Duration;
 
 use super::{
     fault::FaultKind,
-    judge::Judge,
     replica::{Replica, SYNC_TIME},
-};
-use crate::{
-    error::ChaosError,
-    record::InvariantRecord,
-    trial::{Trial, WRITE_LIMIT},
 };
 
 const HUNG_SYNC: Duration = Duration::from_secs(3_600);
@@ -40,29 +34,4 @@ pub(super) fn end(replicas: &[Replica]) {
         replica.disk().set_moved(false);
         replica.firewall().drop_above(None);
     }
-}
-
-/// Runs `trial` with one random partial fault.
-pub(super) async fn try_one(
-    judge: &Judge,
-    mut trial: Trial,
-) -> Result<[InvariantRecord; 2], ChaosError> {
-    let Judge { hosts, rng, trace, .. } = judge;
-    trial.expect_recovery("all faults").await;
-    let kind = FaultKind::PARTIAL_FAULTS[rng.below(FaultKind::PARTIAL_FAULTS.len())];
-    let leader = hosts.iter().position(Replica::leads).unwrap_or(0);
-    // Half of the victims are leaders.
-    let victim = (leader + rng.below(2)) % hosts.len();
-    let fault =
-        format!("{kind} on {:?} while {} leads", start(kind, hosts, victim), hosts[leader].name);
-    trace.log(format_args!("trial of {fault}"));
-    let crash = async {
-        let healthy = hosts.iter().filter(|other| other.index != victim);
-        healthy.max_by_key(|other| other.leads()).inspect(|other| other.request_crash(WRITE_LIMIT));
-        Ok(())
-    };
-    trial.check(&fault, crash).await?;
-    end(hosts);
-    trial.expect_recovery(&fault).await;
-    Ok(trial.records())
 }

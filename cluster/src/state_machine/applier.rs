@@ -25,7 +25,7 @@ use crate::{
     fatal::FatalHook,
     log_growth::LogGrowth,
     snapshot_store::{SnapshotFile, SnapshotStore},
-    state_check::StateCheck,
+    state_check::hashes::StateCheck,
     types::{
         Answer, Entry, LeaderId, LogEntryPayload, LogId, Membership, SnapshotMeta,
         StoredMembership, TypeConfig,

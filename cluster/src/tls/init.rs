@@ -11,7 +11,7 @@ use rcgen::{
     KeyUsagePurpose,
 };
 
-use crate::config::TlsFiles;
+use crate::tls::TlsFiles;
 
 /// The default validity period of a certificate, in days.
 const VALID_DAYS: u32 = 3_650;

@@ -17,7 +17,7 @@ use tonic::{Status, Streaming, transport::Channel};
 
 use super::{
     messages::{AppendRequest, AppendResult, decode_append_result, encode_append},
-    network::{AppendResults, Peer, RpcError, codec_error, rpc_error},
+    rpc::{AppendResults, Peer, RpcError, codec_error, rpc_error},
 };
 
 /// The interval between stall checks. A peer that leaves an append unanswered for a whole interval

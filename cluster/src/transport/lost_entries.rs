@@ -9,7 +9,7 @@ use tonic::Status;
 
 use super::{
     messages::AppendResult,
-    network::{Peer, RpcError, rpc_error},
+    rpc::{Peer, RpcError, rpc_error},
 };
 use crate::context::Context;
 

@@ -6,6 +6,7 @@
 //! | `limits` | the message size limit |
 //! | `messages` | protobuf encoding of Raft requests and responses |
 //! | `network` | openraft's client for one replica |
+//! | `rpc` | the recipient and the errors of a Raft call |
 //! | `append_stream` | pipelined log replication |
 //! | `snapshots` | chunked snapshot transfer |
 //! | `service` | the gRPC service on the peer port |
@@ -20,6 +21,7 @@ mod listener;
 mod lost_entries;
 mod messages;
 mod network;
+mod rpc;
 mod service;
 mod snapshots;
 

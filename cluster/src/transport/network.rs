@@ -4,14 +4,14 @@ use futures::{Stream, StreamExt as _};
 use navarch_proto::peer::{self, peer_service_client::PeerServiceClient};
 use openraft::{
     OptionalSend, RaftNetworkFactory, RaftNetworkV2,
-    base::{BoxFuture, BoxStream},
-    errors::{NetworkError, RPCError, ReplicationClosed, StreamingError, Unreachable},
+    base::BoxFuture,
+    errors::{NetworkError, ReplicationClosed, StreamingError, Unreachable},
     network::{RPCOption, stream_append_sequential},
     raft::{
         SnapshotResponse, TransferLeaderRequest, TransferLeaderResponse, VoteRequest, VoteResponse,
     },
 };
-use tonic::{Code, Status, transport::Channel};
+use tonic::{Status, transport::Channel};
 
 use super::{
     append_stream,
@@ -21,19 +21,17 @@ use super::{
         AppendRequest, AppendResult, decode_append_result, decode_vote_response, encode_append,
         encode_vote_request,
     },
+    rpc::{AppendResults, Peer, RpcError, codec_error, rpc_error},
     snapshots,
 };
 use crate::{
-    codec::{CodecError, encode_log_id, encode_vote},
+    codec::{encode_log_id, encode_vote},
     context::Context,
     elections::{VOTE_TIMEOUT, may_campaign},
     group::Snapshot,
     snapshot_store::SnapshotFile,
     types::{ReplicaInfo, TypeConfig, Vote},
 };
-
-pub(crate) type RpcError = RPCError<TypeConfig>;
-pub(crate) type AppendResults<'s> = BoxStream<'s, Result<AppendResult, RpcError>>;
 
 /// Creates openraft's network clients. They are cheap, because connections are cached.
 pub(crate) struct NetworkFactory {
@@ -68,13 +66,6 @@ impl RaftNetworkFactory<TypeConfig> for NetworkFactory {
     async fn new_snapshot_client(&mut self, target: u64, node: &ReplicaInfo) -> PeerNetwork {
         self.network(target, node, Lane::Snapshot)
     }
-}
-
-/// Another replica's ID and membership entry.
-#[derive(Clone, Debug)]
-pub(crate) struct Peer {
-    pub(crate) id: u64,
-    pub(crate) info: ReplicaInfo,
 }
 
 /// openraft's network client for one replica.
@@ -229,23 +220,4 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
             refusal => Err(NetworkError::from_string(refusal).into()),
         }
     }
-}
-
-/// Converts a gRPC status to an openraft error. openraft retries an unreachable peer with backoff,
-/// and other errors immediately.
-pub(crate) fn rpc_error(peer: &Peer, status: &Status) -> RpcError {
-    let message =
-        format!("replica {} at {}: {}", peer.id, peer.info.address, crate::tls::describe(status));
-    match status.code() {
-        // `FailedPrecondition` means that the peer rejected the sender's or recipient's identity.
-        // An immediate retry would fail again, so the peer is treated as unreachable.
-        Code::Unavailable | Code::FailedPrecondition | Code::Unknown => {
-            Unreachable::from_string(message).into()
-        }
-        _ => NetworkError::from_string(message).into(),
-    }
-}
-
-pub(crate) fn codec_error(error: &CodecError) -> RpcError {
-    NetworkError::new(error).into()
 }

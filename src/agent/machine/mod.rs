@@ -7,7 +7,7 @@
 //! | `inspector` | Runs the scans, and persists their state |
 //! | `scan`, `files` | A scan's inputs and observations, and file reads with a timeout |
 //! | `memory`, `tally` | State collected since boot, and recent increases of error counters |
-//! | `cards`, `ports`, `port_counters`, `port_flaps`, `port_moves` | InfiniBand, RoCE and EFA |
+//! | `cards`, `ports`, `port_counters`, `port_flaps`, `port_moves`, `lent_ports` | InfiniBand, RoCE and EFA |
 //! | `gpus`, `pci`, `ram`, `nvme`, `mounts`, `log_messages`, `versions` | The other scans |
 //! | `results` | Turns observations into check results, applying the configured delays |
 //! | `custom`, `escapes` | Runs custom checks, and strips terminal escapes from their output |
@@ -20,6 +20,7 @@ mod files;
 mod fuzz_test;
 mod gpus;
 mod inspector;
+mod lent_ports;
 mod log_messages;
 mod memory;
 mod monitor;

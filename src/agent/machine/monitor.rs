@@ -19,12 +19,7 @@ use super::{
     scan::{BOOT_GRACE, Finding, State, rule},
     versions::Facts,
 };
-use crate::{
-    AgentConfig,
-    gpu::GpuError,
-    shared::{Shared, jittered},
-    system::uptime,
-};
+use crate::{AgentConfig, gpu::GpuError, jitter::jittered, shared::Shared, system::uptime};
 
 const STATE_FILE: &str = "machine.json";
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);

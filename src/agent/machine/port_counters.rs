@@ -6,8 +6,9 @@ use std::path::Path;
 use super::{
     cards::Card,
     files::Unread,
+    lent_ports,
     memory::Phase,
-    port_flaps, port_moves,
+    port_flaps,
     scan::{Part, Scan, State},
 };
 
@@ -90,7 +91,7 @@ fn check_port(
     let carrier =
         interface.as_ref().and_then(|path| read(scan, &path.join("carrier_down_count"), u64::MAX));
     let is_on = !card.is_turned_off(scan.files, sys, number)
-        && port_moves::phase(scan, part.0) == Phase::OnHost;
+        && lent_ports::phase(scan, part.0) == Phase::OnHost;
     // While a move may still explain an outage, the counters' increases wait for a later scan.
     let is_unconfirmed =
         scan.memory.ports.get(part.0).is_some_and(|known| known.unconfirmed_ms.is_some());

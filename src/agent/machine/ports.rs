@@ -6,8 +6,8 @@ use std::{collections::BTreeSet, path::Path};
 use super::{
     cards::{Card, count_passed_through, is_passed_through},
     files::Files,
+    lent_ports,
     memory::KnownPort,
-    port_moves,
     scan::{MACHINE, Part, Scan, State},
 };
 
@@ -104,7 +104,7 @@ fn diagnose_outage(
     working: &mut Working,
 ) -> (State, String) {
     let (id, now_ms) = (card.port(number).0, scan.now_ms);
-    if let Some((found, cause)) = port_moves::explain_outage(scan, &id) {
+    if let Some((found, cause)) = lent_ports::explain_outage(scan, &id) {
         working.others += 1;
         return (found, format!(", {cause}"));
     }
@@ -189,7 +189,7 @@ fn check_missing(scan: &mut Scan<'_>, sys: &Path, cards: &[Card], (id, name): (&
     } else if cards.iter().any(|card| card.address == address) {
         (State::Unknown, "is missing, but its network card is still present")
     } else if is_passed_through(scan.files, sys, address, "infiniband") {
-        port_moves::note_away(scan, id);
+        lent_ports::note_away(scan, id);
         (State::Unknown, "is in use by a virtual machine or a container")
     } else {
         (State::Bad, "has disappeared along with its network card")

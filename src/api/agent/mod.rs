@@ -13,12 +13,14 @@ mod issue_command;
 mod list_instances;
 mod list_nodes;
 pub(super) mod machine_checks;
+pub(super) mod majorities;
+pub(super) mod pending_reports;
 mod poll_commands;
 pub(super) mod rebalancer;
 mod register_node;
 mod renew_node;
 mod report_health;
-pub(super) mod unchanged_reports;
+mod unchanged_reports;
 
 pub(super) use self::{
     ack_command::ack_command,

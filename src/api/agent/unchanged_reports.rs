@@ -1,11 +1,7 @@
 //! Decides which health reports need no Raft log entry, and which ones the agent need not send at
 //! all.
 
-use std::{
-    collections::BTreeMap,
-    hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
-};
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
 
 use navarch_fleet::{FleetState, Node};
 use navarch_proto::{api::HealthStatus, fleet::RecordVerdict};
@@ -13,29 +9,6 @@ use navarch_store::View;
 
 use super::machine_checks;
 use crate::call::{Api, Call};
-
-/// The request ID of each node's last health report that was proposed to the Raft log but is not
-/// known to be applied. The ID is kept after a timeout, so that the node's next report also goes
-/// through the log and cannot overtake the earlier report.
-#[derive(Default)]
-pub(crate) struct PendingReports(Mutex<BTreeMap<String, Arc<str>>>);
-
-impl PendingReports {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Arc<str>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    pub(super) fn begin(&self, node_id: &str, request_id: &Arc<str>) {
-        self.lock().insert(node_id.to_owned(), Arc::clone(request_id));
-    }
-
-    pub(super) fn finish(&self, node_id: &str, request_id: &Arc<str>) {
-        let mut pending = self.lock();
-        if pending.get(node_id).is_some_and(|last| Arc::ptr_eq(last, request_id)) {
-            pending.remove(node_id);
-        }
-    }
-}
 
 /// Returns the current fleet state if a quorum recently confirmed this replica as leader and the
 /// evaluated health report would not change the state.

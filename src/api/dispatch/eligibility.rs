@@ -1,7 +1,7 @@
 //! Decides whether this replica may serve a call at all. It may not if a restored group has replaced
 //! its group, or if its own state cannot be trusted.
 
-use std::{sync::OnceLock, time::Duration};
+use std::time::Duration;
 
 use http::{HeaderMap, HeaderValue};
 use navarch_proto::{lineage::HEADER, peer::Lineage};
@@ -12,16 +12,6 @@ use crate::call::{Api, CallContext, Consistency};
 
 /// The minimum interval between two checks of whether the fleet was restored.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-
-/// The value of the header [`HEADER`], which only a restored group sends.
-#[derive(Debug, Default)]
-pub(crate) struct RestoredHeader(OnceLock<HeaderValue>);
-
-impl RestoredHeader {
-    pub(super) fn get(&self) -> Option<&HeaderValue> {
-        self.0.get()
-    }
-}
 
 /// Publishes the group's lineage to peers and clients. It changes when a replica that has joined a
 /// restored group receives the state, and never after that.

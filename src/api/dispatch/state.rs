@@ -1,8 +1,10 @@
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
+
+use http::HeaderValue;
 
 use super::{
-    admission::Admission, deliveries::DeliveryRecorder, eligibility::RestoredHeader,
-    registration_limiter::RegistrationLimiter, waiters::Waiters, watchers::Watchers,
+    admission::Admission, deliveries::DeliveryRecorder, registration_limiter::RegistrationLimiter,
+    waiters::Waiters, watchers::Watchers,
 };
 use crate::compat::incomplete_registrations::IncompleteRegistrations;
 
@@ -17,4 +19,14 @@ pub(crate) struct DispatchState {
     pub(crate) admission: Admission,
     pub(crate) registration_limiter: RegistrationLimiter,
     pub(crate) incomplete_registrations: IncompleteRegistrations,
+}
+
+/// The value of the header [`navarch_proto::lineage::HEADER`], which only a restored group sends.
+#[derive(Debug, Default)]
+pub(crate) struct RestoredHeader(pub(super) OnceLock<HeaderValue>);
+
+impl RestoredHeader {
+    pub(super) fn get(&self) -> Option<&HeaderValue> {
+        self.0.get()
+    }
 }

@@ -26,10 +26,12 @@ use tonic::{Code, Status};
 use tower::ServiceExt as _;
 
 use super::{
-    Named, Ui, failed,
+    error_page::failed,
     faults::{Faults, confirmation},
+    form::Named,
     format,
     page::{CALL_TIMEOUT, PageContext},
+    state::Ui,
 };
 use crate::{
     auth::principal::Principal,

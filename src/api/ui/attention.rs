@@ -7,7 +7,7 @@ use navarch_fleet::{Alert, Liveness, LogTime, Node, OperationState, Pool, Schedu
 use navarch_proto::api::ListReplicasResponse;
 
 use super::{
-    format::{in_query, money, node_url, number, pool_url, since, untrusted},
+    format::{about, in_query, money, node_url, number, pool_url, since, untrusted},
     page::PageContext,
     replicas::redundancy_line,
     sentences::sentence,
@@ -185,7 +185,7 @@ fn of_alerts(ctx: &PageContext, listed: &[Problem]) -> Vec<Problem> {
         let shown = if alerts.len() > MAX_UNGROUPED { 1 } else { alerts.len() };
         for alert in &alerts[..shown] {
             let name = html! {
-                (super::events::about(&alert.subject))
+                (about(&alert.subject))
                 @if shown < alerts.len() { " and " a href="/ui/journal?kind=alert-firing" { (alerts.len() - shown) " more" } }
             };
             let (since, why) = (Some(alert.since), untrusted(&sentence(&alert.text)));

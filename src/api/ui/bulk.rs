@@ -18,9 +18,8 @@ use navarch_proto::api::{
 use tonic::Status;
 
 use super::{
-    Ui,
     actions::{ISSUE_COMMAND, OPERATOR, answer, call, check_origin, check_role},
-    failed,
+    error_page::failed,
     faults::Faults,
     form::action_form,
     format::{counted, money, span, untrusted},
@@ -28,6 +27,7 @@ use super::{
     page::{PageContext, bare},
     sentences::sentence,
     session,
+    state::Ui,
 };
 
 /// The form value and label of each bulk action. The last three start a rollout.

@@ -11,11 +11,11 @@ use maud::{Markup, html};
 use navarch_proto::api::{GetConfigRequest, GetConfigResponse};
 
 use super::{
-    Ui,
     actions::{OPERATOR, call},
-    failed,
+    error_page::failed,
     format::{ago, clean, untrusted},
     page::page,
+    state::Ui,
 };
 
 const MAX_CHANGES: usize = 5;

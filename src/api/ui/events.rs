@@ -5,7 +5,7 @@ use navarch_proto::api::FleetEvent;
 use serde::Deserialize;
 
 use super::{
-    format::{clean, date_and_time, in_query, node_url, pool_url, untrusted},
+    format::{about, clean, date_and_time, in_query, untrusted},
     page::{PageContext, page},
     sentences,
 };
@@ -152,22 +152,4 @@ fn row(event: &FleetEvent) -> Markup {
 
 fn date(event: &FleetEvent) -> String {
     date_and_time(&event.time.unwrap_or_default()).0
-}
-
-/// Renders an event subject as a link to its page or to its events.
-pub(super) fn about(subject: &str) -> Markup {
-    match subject.split_once('/') {
-        Some(("node", id)) => html! { a href=(node_url(id)) { (untrusted(id)) } },
-        Some(("pool", name)) => html! { a href=(pool_url(name)) { (untrusted(name)) } },
-        // Instance ids have 32 hex digits and differ most at the end, so only the last digits are
-        // shown.
-        Some(("instance", id)) if id.len() > 20 && id.is_ascii() => {
-            let (href, end) = (in_query(subject), &id[id.len() - 8..]);
-            html! { a href={ "/ui/journal?subject=" (href) } title=(clean(id)) { "i-…" (clean(end)) } }
-        }
-        Some((_, name)) => {
-            html! { a href={ "/ui/journal?subject=" (in_query(subject)) } { (untrusted(name)) } }
-        }
-        None => html! { (untrusted(subject)) },
-    }
 }

@@ -1,6 +1,7 @@
-//! The common markup of forms that make changes.
+//! The common markup of forms that make changes, and the query that names their subject.
 
 use maud::{Markup, html};
+use serde::Deserialize;
 
 use super::page::PageContext;
 
@@ -24,4 +25,13 @@ pub(super) fn action_form(ctx: &PageContext, id: &str, url: &str, fields: &Marku
 /// Wraps `fields` in a fieldset that is disabled for viewers, and while no leader is known.
 pub(super) fn fieldset(ctx: &PageContext, fields: &Markup) -> Markup {
     html! { fieldset disabled[!ctx.has_leader() || !ctx.can_change()] { (fields) } }
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+pub(super) struct Named {
+    pub(super) id: String,
+    pub(super) name: String,
+    /// How a pool's page groups its nodes.
+    pub(super) by: String,
 }

@@ -85,6 +85,24 @@ pub(super) fn ago(at: &prost_types::Timestamp, now: LogTime) -> String {
     format!("{} ago", since(LogTime::from_ms(navarch_proto::timestamp::to_unix_ms(at)), now))
 }
 
+/// Renders an event subject as a link to its page or to its events.
+pub(super) fn about(subject: &str) -> Markup {
+    match subject.split_once('/') {
+        Some(("node", id)) => html! { a href=(node_url(id)) { (untrusted(id)) } },
+        Some(("pool", name)) => html! { a href=(pool_url(name)) { (untrusted(name)) } },
+        // Instance ids have 32 hex digits and differ most at the end, so only the last digits are
+        // shown.
+        Some(("instance", id)) if id.len() > 20 && id.is_ascii() => {
+            let (href, end) = (in_query(subject), &id[id.len() - 8..]);
+            html! { a href={ "/ui/journal?subject=" (href) } title=(clean(id)) { "i-…" (clean(end)) } }
+        }
+        Some((_, name)) => {
+            html! { a href={ "/ui/journal?subject=" (in_query(subject)) } { (untrusted(name)) } }
+        }
+        None => html! { (untrusted(subject)) },
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -12,7 +12,8 @@
 //! | `topology` | nodes' locations, and the incidents of domains |
 //! | `square`, `chart` | the node status square and the 24-hour pool chart |
 //! | `page` | the common page layout and the caller's view of the fleet |
-//! | `shared` | a cache of the fleet page, shared between viewers |
+//! | `state`, `error_page` | the state that the handlers share, and the pages for failed requests |
+//! | `shared`, `page_cache` | a cache of the fleet page, shared between viewers |
 //! | `format` | formatting of numbers, times and untrusted text |
 //! | `session` | session cookies |
 //! | `form`, `actions` | forms that make changes through the regular API methods |
@@ -25,6 +26,7 @@ mod attention;
 mod bulk;
 mod chart;
 mod config;
+mod error_page;
 mod events;
 mod faults;
 mod fleet;
@@ -37,6 +39,7 @@ mod node_filter;
 mod nodes;
 mod operations;
 mod page;
+mod page_cache;
 mod pool;
 mod replicas;
 mod rollouts;
@@ -46,6 +49,7 @@ mod shared;
 mod sign_in;
 mod square;
 mod sso;
+mod state;
 mod topology;
 
 use std::sync::Arc;
@@ -53,40 +57,28 @@ use std::sync::Arc;
 use axum::{
     Router,
     extract::{Query, Request, State},
-    http::{HeaderMap, HeaderValue, StatusCode, Uri, header},
+    http::{HeaderMap, HeaderValue, Uri, header},
     middleware::{Next, from_fn},
     response::{IntoResponse as _, Redirect, Response},
     routing::get,
 };
-use maud::{Markup, html};
+use maud::Markup;
 use navarch_proto::api::{GetNodeMetricsRequest, GetNodeMetricsResponse};
-use serde::Deserialize;
-use tonic::{Code, Status};
+use tonic::Status;
 
-use self::{format::in_query, page::PageContext, shared::SharedPages};
+use self::{
+    error_page::{failed, not_found_page},
+    form::Named,
+    format::in_query,
+    page_cache::SharedPages,
+    state::Ui,
+};
 use super::{auth::authorizer::TokenAuthorizer, call::Api, dispatch::dispatcher::Dispatcher};
 
 /// The Content Security Policy. It allows only the UI's own styles, script and forms, so injected
 /// markup cannot run.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; form-action 'self'; \
                       base-uri 'none'; frame-ancestors 'none'";
-
-/// State shared by the web UI's handlers.
-struct Ui {
-    api: Arc<Api>,
-    gate: Arc<TokenAuthorizer>,
-    dispatcher: Dispatcher,
-    shared: SharedPages,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default)]
-struct Named {
-    id: String,
-    name: String,
-    /// How a pool's page groups its nodes.
-    by: String,
-}
 
 /// Returns the routes of the web UI.
 pub fn ui(api: Arc<Api>, gate: Arc<TokenAuthorizer>, dispatcher: Dispatcher) -> Router {
@@ -138,48 +130,6 @@ async fn with_policy(request: Request, next: Next) -> Response {
         headers.insert(name, HeaderValue::from_static(value));
     }
     response
-}
-
-impl Ui {
-    /// Returns the caller's view of the fleet, or a redirect to the sign-in page.
-    #[allow(
-        clippy::result_large_err,
-        reason = "the error is a response that goes directly to axum"
-    )]
-    fn page_context(&self, headers: &HeaderMap, uri: &Uri) -> Result<PageContext, Response> {
-        match session::admit(&self.gate, headers) {
-            Ok(principal) => Ok(PageContext::new(&self.api, principal)),
-            Err(status) if status.code() == Code::Unauthenticated => {
-                let to = uri.path_and_query().map_or("/ui/", |path| path.as_str());
-                Err(Redirect::to(&format!("/ui/sign-in?to={}", in_query(to))).into_response())
-            }
-            Err(status) => Err(failed(&status)),
-        }
-    }
-}
-
-/// Renders the error page for a failed request.
-fn failed(status: &Status) -> Response {
-    let code = match status.code() {
-        Code::NotFound => StatusCode::NOT_FOUND,
-        Code::PermissionDenied | Code::Unauthenticated => StatusCode::FORBIDDEN,
-        Code::Unavailable | Code::DeadlineExceeded => StatusCode::SERVICE_UNAVAILABLE,
-        _ => StatusCode::BAD_REQUEST,
-    };
-    let main = html! {
-        section class="card enter" {
-            form class="stack" action="/ui/" method="get" {
-                h1 { "Request failed" }
-                p { (format::untrusted(status.message())) }
-                button class="main" { "Back to the fleet" }
-            }
-        }
-    };
-    (code, page::bare("Request failed", &main)).into_response()
-}
-
-fn not_found_page(what: &str, name: &str) -> Response {
-    failed(&Status::not_found(format!("there is no {what} {name}")))
 }
 
 async fn show_fleet(

@@ -11,14 +11,14 @@ use maud::{Markup, html};
 use navarch_fleet::Node;
 
 use super::{
-    Ui,
     attention::why,
     bulk::ACTIONS,
-    failed,
+    error_page::failed,
     form::action_form,
     format::{clean, counted, node_url, number, pool_url, untrusted},
     node_filter::{NodeFilter, STATES, location_of, pool_of},
     page::{PageContext, page},
+    state::Ui,
 };
 
 const PAGE: usize = 50;

@@ -12,11 +12,12 @@ use navarch_fleet::{Operation, OperationState};
 use navarch_proto::api::OperationInfo;
 
 use super::{
-    Ui, failed,
+    error_page::failed,
     format::{ago, counted, node_url, untrusted},
     page::{PageContext, page},
     rollouts,
     sentences::sentence,
+    state::Ui,
 };
 
 const MAX_ROWS: usize = 50;

@@ -12,7 +12,7 @@ use navarch_store::View;
 
 use super::{
     assets,
-    format::{number, since, untrusted},
+    format::{about, number, since, untrusted},
     sentences,
     square::Square,
 };
@@ -207,7 +207,7 @@ pub(super) fn recent_events(ctx: &PageContext, subject: &str, most: usize) -> Ma
                 @let (date, time, whole) = super::format::date_and_time(&event.time.unwrap_or_default());
                 li {
                     time datetime=(whole) title=(date) { (if date == today { time.get(..5) } else { date.get(5..) }.unwrap_or_default()) }
-                    div { @if subject.is_empty() { (super::events::about(&event.subject)) " " (untrusted(&sentences::what(event))) }
+                    div { @if subject.is_empty() { (about(&event.subject)) " " (untrusted(&sentences::what(event))) }
                         @else {
                             span class="actor" { (untrusted(&event.actor)) }
                             b { (untrusted(&sentences::capitalized(&sentences::what(event)))) }

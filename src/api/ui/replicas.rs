@@ -3,9 +3,10 @@ use navarch_fleet::LogTime;
 use navarch_proto::api::{ListReplicasRequest, ListReplicasResponse, ReplicaInfo};
 
 use super::{
-    Ui, actions,
+    actions,
     format::{counted, number, since, span, untrusted},
     page::{PageContext, page},
+    state::Ui,
 };
 use crate::redundancy::{self, Outlook, Redundancy, ReplicaState, known_lag, never_answered};
 

@@ -1,45 +1,25 @@
 //! Caches the rendered fleet page for all its viewers, because rendering it for a large fleet takes
 //! most of a second.
 
-use std::{
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::time::Duration;
 
 use axum::{http::HeaderMap, response::Html};
 use bytes::Bytes;
-use navarch_host::Instant;
 use tonic::Status;
 
 use super::{
-    Ui,
     fleet::{FleetParams, fleet},
     page::PageContext,
+    page_cache::{CachedPage, SharedPages},
     replicas,
+    state::Ui,
 };
-use crate::{auth::principal::Principal, dispatch::frame::APPLIED_INDEX};
+use crate::dispatch::frame::APPLIED_INDEX;
 
 /// The minimum cache lifetime of a page. A slow page is cached for `CACHE_FACTOR` times its render
 /// time, so rendering uses at most a twentieth of a core.
 const MIN_CACHE_TIME: Duration = Duration::from_secs(2);
 const CACHE_FACTOR: u32 = 20;
-
-/// Recently rendered fleet pages, keyed by path and caller.
-#[derive(Default)]
-pub(super) struct SharedPages {
-    cached: Mutex<Vec<CachedPage>>,
-    /// Ensures that only one page is rendered at a time.
-    rendering: tokio::sync::Mutex<()>,
-}
-
-struct CachedPage {
-    until: Instant,
-    index: u64,
-    /// The request path, including the query string.
-    path: String,
-    principal: Principal,
-    text: Bytes,
-}
 
 impl SharedPages {
     /// Returns the page at `path`, from the cache if it is recent enough. An auto-refresh never
@@ -74,24 +54,5 @@ impl SharedPages {
             now,
         );
         Ok(Html(text))
-    }
-
-    fn find(&self, ctx: &PageContext, path: &str, shown: u64) -> Option<Html<Bytes>> {
-        let cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
-        let now = ctx.api.clock().now();
-        let fits = |cached: &&CachedPage| {
-            cached.until > now
-                && cached.index >= shown
-                && cached.path == path
-                && cached.principal == ctx.principal
-        };
-        cached.iter().find(fits).map(|cached| Html(cached.text.clone()))
-    }
-
-    fn keep(&self, new: CachedPage, now: Instant) {
-        let mut cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
-        let is_other = |old: &CachedPage| old.path != new.path || old.principal != new.principal;
-        cached.retain(|old| old.until > now && is_other(old));
-        cached.push(new);
     }
 }

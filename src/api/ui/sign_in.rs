@@ -12,11 +12,12 @@ use navarch_proto::api::{SignOutRequest, SignOutResponse};
 use serde::Deserialize;
 
 use super::{
-    Ui,
     actions::{OPERATOR, call, check_origin},
+    error_page::failed,
     format::{in_query, untrusted},
     page::bare,
     session,
+    state::Ui,
 };
 
 #[derive(Debug, Default, Deserialize)]
@@ -95,7 +96,7 @@ pub(super) async fn enter(
 
 pub(super) async fn leave(State(ui): State<Arc<Ui>>, uri: Uri, headers: HeaderMap) -> Response {
     if let Err(status) = check_origin(&headers, &uri) {
-        return super::failed(&status);
+        return failed(&status);
     }
     let mut response = Redirect::to("/ui/sign-in").into_response();
     if let Ok(principal) = session::admit(&ui.gate, &headers)

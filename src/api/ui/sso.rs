@@ -14,12 +14,12 @@ use serde::Deserialize;
 use tonic::Status;
 
 use super::{
-    Ui,
     actions::{OPERATOR, call},
     format::in_query,
     page::CALL_TIMEOUT,
     session,
     sign_in::{destination, form},
+    state::Ui,
 };
 use crate::{
     auth::principal::{Principal, TOKEN_PREFIX},

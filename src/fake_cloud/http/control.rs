@@ -9,7 +9,7 @@ use navarch_provider::fake::CloudFault;
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use serde_json::json;
 
-use super::{reply, router::Service};
+use super::{reply, service::Service};
 use crate::{
     agents::{DEAD_PORT, NodeFault},
     cloud_state::Kill,

@@ -9,7 +9,7 @@ use navarch_provider::fake::CloudFault;
 
 use super::{
     reply::{self, DropConnection},
-    router::Service,
+    service::Service,
 };
 use crate::{
     faults::{FaultKind, InjectedFault, Operation},

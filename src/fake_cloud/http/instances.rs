@@ -16,7 +16,7 @@ use navarch_provider::{
 };
 use serde_json::{Value, json};
 
-use super::{fault_scope::FaultScope, reply, router::Service};
+use super::{fault_scope::FaultScope, reply, service::Service};
 use crate::{
     cloud_state::CloudState,
     faults::{FaultKind, Operation, STALE_LIMIT},

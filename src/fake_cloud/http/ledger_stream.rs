@@ -12,7 +12,7 @@ use tokio::{
     io::{AsyncBufReadExt, AsyncReadExt, BufReader, Take},
 };
 
-use super::{reply, router::Service};
+use super::{reply, service::Service};
 use crate::audit_log::{AuditLogEntry, Line};
 
 /// Size of a response chunk, in bytes.

@@ -3,6 +3,7 @@
 //! | file | contents |
 //! |---|---|
 //! | `router.rs` | routing, authentication, and errors for unknown paths and methods |
+//! | `service.rs` | the state that the handlers share |
 //! | `fault_scope.rs` | caller identification, and fault injection before and after a request |
 //! | `instances.rs` | the provider protocol's handlers |
 //! | `control.rs` | handlers for faults, kills, command receipts and heartbeat periods |
@@ -17,7 +18,9 @@ mod ledger_stream;
 mod listener;
 mod reply;
 mod router;
+mod service;
 
 pub(super) use listener::Listener;
 pub(super) use reply::DropConnection;
-pub(super) use router::{Service, router};
+pub(super) use router::router;
+pub(super) use service::Service;

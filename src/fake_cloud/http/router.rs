@@ -1,5 +1,3 @@
-use std::sync::Arc;
-
 use axum::{
     Router,
     extract::{DefaultBodyLimit, Request, State},
@@ -8,29 +6,13 @@ use axum::{
     response::Response,
     routing::{get, post, put},
 };
-use secrecy::{ExposeSecret, SecretString};
+use secrecy::ExposeSecret;
 use subtle::ConstantTimeEq;
 
-use super::{control, instances, ledger_stream, reply};
-use crate::{
-    agents::{HeartbeatLog, Receipts},
-    cloud_state::CloudState,
-    dialects::Dialect,
-};
+use super::{control, instances, ledger_stream, reply, service::Service};
 
 /// Maximum size of a request body, in bytes.
 const BODY_LIMIT: usize = 256 * 1024;
-
-/// State shared by all HTTP handlers.
-#[derive(Clone)]
-pub(crate) struct Service {
-    pub(crate) cloud_state: Arc<CloudState>,
-    pub(crate) receipts: Arc<Receipts>,
-    pub(crate) heartbeats: Arc<HeartbeatLog>,
-    pub(crate) node_faults: Arc<crate::agents::NodeFaults>,
-    pub(crate) token: Option<SecretString>,
-    pub(crate) dialect: Dialect,
-}
 
 /// Builds the router with all of the fake cloud's endpoints.
 pub(crate) fn router(service: Service) -> Router {

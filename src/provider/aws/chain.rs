@@ -22,7 +22,7 @@ use super::{instance_role, sdk_http::sdk_config};
 use crate::{
     ProviderError,
     cloud::{CloudOptions, Services},
-    registry::Environment,
+    environment::Environment,
 };
 
 const NONE_FOUND: &str = "no AWS credentials were found in this replica's environment \

@@ -22,8 +22,8 @@ use crate::{
     CallRate, InstanceType, Machine, MachineEnd, MachineLocation, Order, OrderCheck, OrderSpec,
     OrderTerms, Provider, ProviderError, Restart, Termination,
     cloud::{Caller, CloudOptions, LISTING_LAG, NotFoundTracker, Services, is_older, merged},
+    environment::Environment,
     labels,
-    registry::Environment,
 };
 
 /// EC2's launch rate limit is two per second with a burst of five ("Request throttling for the

@@ -88,7 +88,7 @@ mod tests {
     use reqwest::StatusCode;
     use tokio::net::TcpListener;
 
-    use crate::{Provider as _, aws::AwsProvider, cloud::Caller, registry::Environment};
+    use crate::{Provider as _, aws::AwsProvider, cloud::Caller, environment::Environment};
 
     /// Answers with two pages of one instance each, and rejects the ID `gone`.
     fn respond(body: &str) -> (StatusCode, String) {

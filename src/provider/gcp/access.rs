@@ -16,7 +16,7 @@ use crate::{
     ProviderError,
     call_kind::{Kind, quote},
     cloud::{CloudOptions, Services, of_metadata},
-    registry::Environment,
+    environment::Environment,
 };
 
 /// The OAuth scope of access tokens. Compute Engine's scope does not cover `testIamPermissions`.

@@ -1,6 +1,7 @@
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
+use uuid::Uuid;
 
 use super::{template::Template, wire::region};
 use crate::{OrderSpec, OrderTerms, ProviderError, cloud::CloudOptions};
@@ -259,6 +260,17 @@ pub fn label_value(value: &str) -> String {
 
 fn is_allowed(one: char) -> bool {
     one.is_ascii_lowercase() || one.is_ascii_digit() || one == '_' || one == '-'
+}
+
+/// Converts an instance ID to the UUID that Google requires as an idempotency key.
+pub(super) fn request_id(instance_id: &str) -> Uuid {
+    let hex = instance_id.strip_prefix("i-").unwrap_or_default();
+    Uuid::try_parse(hex).unwrap_or_else(|_| {
+        let hash = blake3::hash(instance_id.as_bytes());
+        let mut bytes = [0; 16];
+        bytes.copy_from_slice(&hash.as_bytes()[..16]);
+        Uuid::from_bytes(bytes)
+    })
 }
 
 #[cfg(test)]

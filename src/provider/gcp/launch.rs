@@ -3,13 +3,14 @@
 use std::{sync::PoisonError, time::Duration};
 
 use reqwest::{Method, StatusCode};
-use uuid::Uuid;
+use serde_json::Value;
 
 use super::{
     GcpProvider,
-    errors::refused,
+    errors::{is_missing, refused},
+    insert::request_id,
     operation::Progress,
-    template,
+    template::{self, Template},
     wire::{Operation, region},
 };
 use crate::{
@@ -24,17 +25,6 @@ const MAX_REQUEST_AGE: Duration = Duration::from_secs(3_600);
 
 /// Maximum number of unfinished insert operations to track.
 const MAX_UNFINISHED: usize = 10_000;
-
-/// Converts an instance ID to the UUID that Google requires as an idempotency key.
-pub(super) fn request_id(instance_id: &str) -> Uuid {
-    let hex = instance_id.strip_prefix("i-").unwrap_or_default();
-    Uuid::try_parse(hex).unwrap_or_else(|_| {
-        let hash = blake3::hash(instance_id.as_bytes());
-        let mut bytes = [0; 16];
-        bytes.copy_from_slice(&hash.as_bytes()[..16]);
-        Uuid::from_bytes(bytes)
-    })
-}
 
 /// Returns the zone of a launch request.
 pub(super) fn zone_of(terms: &OrderTerms) -> Result<&str, ProviderError> {
@@ -51,6 +41,26 @@ pub(super) fn zone_of(terms: &OrderTerms) -> Result<&str, ProviderError> {
 }
 
 impl GcpProvider {
+    pub(super) async fn template(&self, terms: &OrderTerms) -> Result<Template, ProviderError> {
+        let path = match terms.option("instance_template") {
+            "" => return Ok(Template::Absent),
+            given => template::path(&self.project, given),
+        };
+        let read = async {
+            let segments: Vec<_> = ["compute", "v1"].into_iter().chain(path.split('/')).collect();
+            let request = self.authorized(self.api.request(Method::GET, &segments)).await?;
+            let reply = self.send(request, Kind::Read).await?;
+            match reply.status {
+                StatusCode::OK => Ok(Template::Read(
+                    Kind::Read.decode_proto::<Value>(&reply)?["properties"].clone(),
+                )),
+                _ if is_missing(&reply) => Ok(Template::Missing),
+                _ => Err(refused(Kind::Read, &reply)),
+            }
+        };
+        self.templates.get(path.clone(), &self.api.clock, read).await
+    }
+
     pub(super) async fn launch(
         &self,
         order: &Order,

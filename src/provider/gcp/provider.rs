@@ -15,8 +15,7 @@ use serde_json::json;
 use super::{
     access::Access,
     errors::{is_missing, refused},
-    insert::{InsertOptions, label_key, label_value},
-    launch::request_id,
+    insert::{InsertOptions, label_key, label_value, request_id},
     template::Template,
     wire::{AggregatedList, Instance, Instances, MachineTypes, region},
 };
@@ -25,7 +24,7 @@ use crate::{
     ProviderError, Reservation, Restart, Termination,
     call_kind::Kind,
     cloud::{Caller, CloudApi, CloudOptions, LISTING_LAG, Recent, Services, merged, with_label},
-    registry::Environment,
+    environment::Environment,
 };
 
 const URL: &str = "https://compute.googleapis.com";

@@ -1,15 +1,10 @@
-//! Reads instance templates and merges them into insert requests. A field in the request overrides
+//! Merges instance templates into insert requests. A field in the request overrides
 //! the template's value, and a list replaces the template's whole list. Source: "Create a VM from
 //! an instance template", Compute Engine.
 
-use reqwest::{Method, StatusCode};
 use serde_json::{Value, json};
 
-use super::{
-    GcpProvider,
-    errors::{is_missing, refused},
-};
-use crate::{OrderTerms, ProviderError, call_kind::Kind};
+use crate::OrderTerms;
 
 /// An instance template, or the lack of one.
 #[derive(Clone, Default)]
@@ -28,28 +23,6 @@ pub(super) fn path(project: &str, given: &str) -> String {
         Some(start) => given[start..].to_owned(),
         None if given.contains('/') => format!("projects/{project}/{given}"),
         None => format!("projects/{project}/global/instanceTemplates/{given}"),
-    }
-}
-
-impl GcpProvider {
-    pub(super) async fn template(&self, terms: &OrderTerms) -> Result<Template, ProviderError> {
-        let path = match terms.option("instance_template") {
-            "" => return Ok(Template::Absent),
-            given => path(&self.project, given),
-        };
-        let read = async {
-            let segments: Vec<_> = ["compute", "v1"].into_iter().chain(path.split('/')).collect();
-            let request = self.authorized(self.api.request(Method::GET, &segments)).await?;
-            let reply = self.send(request, Kind::Read).await?;
-            match reply.status {
-                StatusCode::OK => Ok(Template::Read(
-                    Kind::Read.decode_proto::<Value>(&reply)?["properties"].clone(),
-                )),
-                _ if is_missing(&reply) => Ok(Template::Missing),
-                _ => Err(refused(Kind::Read, &reply)),
-            }
-        };
-        self.templates.get(path.clone(), &self.api.clock, read).await
     }
 }
 

@@ -16,7 +16,7 @@ use crate::{
     call_kind::{Kind, after_acceptance},
     cloud::{Caller, CloudApi, CloudOptions},
     container::{ContainerBoot, offers},
-    registry::Environment,
+    environment::Environment,
 };
 
 /// Number of Pods requested per page.

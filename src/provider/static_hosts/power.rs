@@ -9,7 +9,7 @@ use crate::{
     ProviderError,
     call_kind::{Kind, quote},
     cloud::{Caller, CloudApi},
-    registry::Environment,
+    environment::Environment,
 };
 
 /// Path of the Redfish systems collection. Source: Redfish Specification (DSP0266), "Resource URI

@@ -21,7 +21,7 @@ use crate::{
     ProviderError, Restart, Termination,
     call_kind::Kind,
     cloud::{Caller, CloudOptions, is_older},
-    registry::Environment,
+    environment::Environment,
 };
 
 /// How long polled host statuses stay valid, so that a burst of launches polls each host only once.

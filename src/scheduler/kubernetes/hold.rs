@@ -4,7 +4,8 @@ use serde_json::{Value, json};
 
 use super::{
     api::{Api, Patch, Status, decode},
-    node::{REASON, TAINT},
+    names::TAINT,
+    node::REASON,
 };
 use crate::SchedulerError;
 

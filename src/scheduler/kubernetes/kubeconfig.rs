@@ -23,7 +23,7 @@ use secrecy::ExposeSecret as _;
 use serde::{Serialize, de::DeserializeOwned};
 use serde_json::Value;
 
-use super::{KubernetesOptions, lenient_kubeconfig};
+use super::{lenient_kubeconfig, options::KubernetesOptions};
 
 /// The settings for connecting to a cluster.
 pub(super) struct Settings {

@@ -2,11 +2,12 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `kubeconfig`, `transport` | the cluster's address and credentials, and the `kube` client |
+//! | `options`, `kubeconfig`, `transport` | the cluster's address and credentials, and the `kube` client |
 //! | `api` | requests, paginated lists and errors |
 //! | `watch`, `cache`, `reader` | watches, cached objects, and direct reads where a cache may lag |
 //! | `snapshot` | the snapshot that results from a cluster's objects |
 //! | `devices` | the objects of dynamic resource allocation |
+//! | `names` | Navarch's taint, and the resource names of GPUs |
 //! | `node` | a node's machine IDs and cordon state |
 //! | `pod` | which Pods count as work, and which can be rescheduled |
 //! | `waiting`, `gang`, `devices`, `quantity` | what pending Pods need |
@@ -56,7 +57,9 @@ mod kubeconfig_test;
 mod lenient_kubeconfig;
 #[cfg(test)]
 mod mock_server;
+mod names;
 mod node;
+mod options;
 mod pod;
 #[cfg(test)]
 mod pod_test;
@@ -73,7 +76,6 @@ mod watch;
 
 use std::{
     collections::BTreeMap,
-    path::PathBuf,
     sync::{
         Arc, Mutex, PoisonError,
         atomic::{AtomicBool, Ordering},
@@ -83,10 +85,8 @@ use std::{
 
 use async_trait::async_trait;
 use http::StatusCode;
-use navarch_host::{Clock, Environment};
 use serde_json::json;
 
-pub use self::topology::{labeled_location, needs_labels, topology_labels};
 use self::{
     api::{Api, Status, refused},
     devices::Devices,
@@ -95,21 +95,11 @@ use self::{
     returns::Returns,
     transport::Transport,
 };
+pub use self::{
+    options::KubernetesOptions,
+    topology::{labeled_location, needs_labels, topology_labels},
+};
 use crate::{Ending, Eviction, FinishedWork, Scheduler, SchedulerError, Snapshot, Work};
-
-/// Options for connecting to a Kubernetes cluster.
-pub struct KubernetesOptions {
-    /// The path of a kubeconfig file. If `None`, the in-cluster configuration is used.
-    pub kubeconfig: Option<PathBuf>,
-    /// The kubeconfig context. An empty string selects the current context.
-    pub context: String,
-    /// The timeout for one API request.
-    pub timeout: Duration,
-    /// The clock for timeouts and timestamps.
-    pub clock: Clock,
-    /// The environment variables from which the in-cluster configuration is read.
-    pub environment: Environment,
-}
 
 /// A scheduler client for a Kubernetes cluster.
 ///

@@ -6,14 +6,12 @@ use serde::Deserialize;
 
 use super::{
     devices::{DEVICES_OF, Devices},
+    names::{GPUS, TAINT},
     pod::{is_extended, milliseconds},
     quantity, topology,
 };
 use crate::{Resources, SchedulerNode, shape::label_values, waiting::raise};
 
-/// Navarch's taint, which prevents new Pods from being scheduled. `spec.unschedulable` is left to
-/// operators.
-pub(super) const TAINT: &str = "navarch.dev/cordoned";
 /// The annotation that holds the reason for Navarch's taint.
 pub(super) const REASON: &str = "navarch.dev/reason";
 /// The label that holds the instance ID, for clusters whose nodes have no provider ID.
@@ -29,10 +27,6 @@ const AUTOSCALER_TAINTS: [(&str, &str); 3] = [
     ("karpenter.sh/disruption", "Karpenter is removing the node"),
 ];
 
-/// The resource names of whole GPUs. Sources: "Schedule GPUs", Kubernetes documentation; the README
-/// of Intel's GPU plugin.
-pub(super) const GPUS: [&str; 4] =
-    ["nvidia.com/gpu", "amd.com/gpu", "gpu.intel.com/i915", "gpu.intel.com/xe"];
 /// Substrings that identify extended resources as network devices rather than accelerators.
 const NETWORK_DEVICES: [&str; 4] = ["rdma", "/efa", "sriov", "/pod-eni"];
 
@@ -48,10 +42,6 @@ const NOT_READY_TAINTS: [&str; 7] = [
     "readiness.k8s.io/",
 ];
 const UNSCHEDULABLE: &str = "node.kubernetes.io/unschedulable";
-
-pub(super) fn our_taint() -> fleet::Taint {
-    fleet::Taint { key: TAINT.to_owned(), value: String::new(), effect: "NoSchedule".to_owned() }
-}
 
 /// The fields of a Kubernetes Node that Navarch reads.
 #[derive(Deserialize)]

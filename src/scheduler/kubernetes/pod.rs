@@ -5,7 +5,7 @@ use serde::Deserialize;
 
 use super::{
     gang::GangKeys,
-    node::{GPUS, our_taint},
+    names::{GPUS, our_taint},
     quantity,
 };
 use crate::{

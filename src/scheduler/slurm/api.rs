@@ -10,7 +10,7 @@ use serde::{Deserialize, de::DeserializeOwned, de::IgnoredAny};
 use serde_json::{Value, json};
 use tokio::task;
 
-use super::SlurmOptions;
+use super::options::SlurmOptions;
 use crate::{SchedulerError, Signal};
 
 /// The supported REST API versions, which cover Slurm 23.11 to 26.05. Slurm drops each version two

@@ -3,7 +3,7 @@
 //! | module | purpose |
 //! |---|---|
 //! | `api` | requests, API versions and errors |
-//! | `credential` | authentication to slurmrestd |
+//! | `options`, `credential` | the address of slurmrestd, and authentication to it |
 //! | `finished` | the results of jobs that have ended |
 //! | `host_list` | expansion of host lists like `gpu[01-16]` |
 //! | `job` | running and pending jobs |
@@ -31,6 +31,7 @@ mod join_test;
 mod limit_reader;
 mod limits;
 mod node;
+mod options;
 mod qos;
 #[cfg(test)]
 mod qos_test;
@@ -39,15 +40,13 @@ mod resources;
 use std::{
     collections::{HashMap, HashSet},
     sync::{Mutex, MutexGuard, PoisonError},
-    time::Duration,
 };
 
 use async_trait::async_trait;
-use navarch_host::{Clock, Environment};
+use navarch_host::Clock;
 use reqwest::Method;
 use serde_json::json;
 
-pub use self::credential::SlurmCredential;
 use self::{
     api::{Api, BUSY, NO_SUCH_NODE, NOT_DRAINED},
     finished::Finished,
@@ -57,26 +56,11 @@ use self::{
     node::{Node, RELEASED},
     resources::GPU,
 };
+pub use self::{credential::SlurmCredential, options::SlurmOptions};
 use crate::{Eviction, FinishedWork, OWN_REASON, Scheduler, SchedulerError, Snapshot, Work};
 
 /// Navarch adds nothing to a job's comment beyond this length, because a job can span many nodes.
 const MAX_COMMENT_BYTES: usize = 1_000;
-
-/// Options for connecting to a Slurm cluster.
-pub struct SlurmOptions {
-    /// The URL of slurmrestd, such as `http://slurm:6820`.
-    pub url: String,
-    /// The Slurm user for API calls, who must be allowed to update nodes.
-    pub user: String,
-    /// The credential that authenticates the user.
-    pub credential: SlurmCredential,
-    /// The timeout for one API request.
-    pub timeout: Duration,
-    /// The clock for timeouts and token lifetimes.
-    pub clock: Clock,
-    /// The environment from which a token variable is read.
-    pub environment: Environment,
-}
 
 /// A scheduler client for a Slurm cluster.
 pub struct Slurm {

@@ -15,8 +15,8 @@ use navarch_proto::{api, timestamp::from_unix_ms};
 use prost::Message as _;
 
 use super::{
-    AgentKind, INTERVAL,
     generator::{FAILED_ATTEMPTS, Plan},
+    options::{AgentKind, INTERVAL},
 };
 use crate::{error::ChaosError, host::Host};
 

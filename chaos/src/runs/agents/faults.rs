@@ -2,14 +2,13 @@
 
 use std::{cell::RefCell, collections::HashMap, fs, time::Duration};
 
-use clap::ValueEnum;
 use navarch_client::{CallOptions, rpc::ListNodes};
 use navarch_proto::{api::ListNodesRequest, timestamp::to_unix_ms};
 
 use super::{
-    INTERVAL,
     fleet::{Fleet, LIMIT},
     generator::OUTAGE,
+    options::{Fault, INTERVAL},
     report::{Metric, Metrics},
     sample::Sample,
 };
@@ -26,18 +25,6 @@ use crate::{
 
 /// The Raft timings that `docs/deploy.md` recommends for round trips of up to 200 ms.
 const DISTANT_TIMINGS: &str = "timings: {heartbeat: 400ms, election_min: 1s, election_max: 2s}";
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(super) enum Fault {
-    /// Disconnect all agents for --duration, and measure how they reconnect
-    Outage,
-    /// Restart the replicas in turn, wait for --duration, and count each replica's connections
-    RollingRestart,
-    /// Add 120 ms of round-trip time between replicas, and use the Raft timings documented for it
-    SlowNetwork,
-    /// Add 500 ms to every disk sync of every replica, and keep the default Raft timings
-    SlowDisk,
-}
 
 impl Fault {
     pub(super) async fn prepare(self, group: &mut GroupOptions) -> Result<(), ChaosError> {

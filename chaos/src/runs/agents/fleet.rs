@@ -7,8 +7,8 @@ use navarch_proto::api::GetFleetStatusResponse;
 use tempfile::TempDir;
 
 use super::{
-    AgentKind, AgentsOptions, INTERVAL,
     generator::{PLAN, Plan},
+    options::{AgentKind, AgentsOptions, INTERVAL},
 };
 use crate::{
     error::ChaosError,

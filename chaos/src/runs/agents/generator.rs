@@ -22,8 +22,9 @@ use tracing::{Event, Level, Subscriber};
 use tracing_subscriber::{Layer, filter::Targets, layer::Context, prelude::*};
 
 use super::{
-    AgentKind, INTERVAL, emulated,
+    emulated,
     network::{AgentNetwork, BALANCER_PORT},
+    options::{AgentKind, INTERVAL},
 };
 use crate::{error::ChaosError, host::Host, proc::Security};
 

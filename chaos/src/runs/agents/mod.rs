@@ -3,6 +3,7 @@
 //!
 //! | module | purpose |
 //! |---|---|
+//! | `options` | the command-line options |
 //! | `fleet` | starts a group and its load generators |
 //! | `generator`, `network` | a process that runs agents, and its connections |
 //! | `emulated` | the calls of 0.2.0 agents and Go daemons |
@@ -19,91 +20,21 @@ mod fleet;
 mod generator;
 mod latency;
 mod network;
+mod options;
 mod overload;
 mod peers;
 mod report;
 mod sample;
 
-use std::{path::PathBuf, time::Duration};
-
-use clap::{Args, ValueEnum, value_parser};
-use navarch_config::parse_duration;
-use serde::{Deserialize, Serialize};
-
 use self::{
-    faults::Fault,
     fleet::Fleet,
-    peers::Peer,
+    options::AgentKind,
     report::{Metrics, Series, Subject},
     sample::Sample,
 };
-pub use self::{generator::generate_load, report::AgentsReport};
+pub use self::{generator::generate_load, options::AgentsOptions, report::AgentsReport};
 use super::progress::print_step;
-use crate::{
-    error::ChaosError,
-    host::Host,
-    proc::{GroupOptions, named_program},
-};
-
-/// The default heartbeat interval. The agents' other periodic calls are timed relative to it.
-const INTERVAL: Duration = Duration::from_secs(30);
-
-/// Options for `navarch-chaos agents`.
-#[derive(Args, Clone, Debug)]
-pub struct AgentsOptions {
-    /// Number of agents, each with 8 GPUs
-    #[arg(long, default_value_t = 2_000, value_parser = value_parser!(u32).range(10..=1_000_000))]
-    agents: u32,
-    /// Duration of the measurement in each round, after the agents have started
-    #[arg(long, default_value = "60s", value_parser = duration)]
-    duration: Duration,
-    /// Period over which the agents' starts are spread [default: 30s per 6,000 agents]
-    #[arg(long, value_parser = parse_duration)]
-    ramp: Option<Duration>,
-    /// Number of rounds; the report shows medians
-    #[arg(long, default_value_t = 1, value_parser = value_parser!(u8).range(1..))]
-    rounds: u8,
-    /// Kinds of agents to measure, separated by commas
-    #[arg(long, value_enum, default_value = "current", value_delimiter = ',')]
-    kinds: Vec<AgentKind>,
-    /// A Navarch 0.2.0 binary to measure in alternating rounds as a baseline, with 0.2.0 agents
-    #[arg(long, value_name = "FILE", value_parser = named_program)]
-    against: Option<PathBuf>,
-    /// Other systems to measure, separated by commas; run tests/peers/install.sh first
-    #[arg(long, value_enum, value_delimiter = ',', conflicts_with = "fault")]
-    peers: Vec<Peer>,
-    /// A fault to inject during the measurement
-    #[arg(long, value_enum, conflicts_with = "kinds")]
-    fault: Option<Fault>,
-    /// Limit each replica to this share of one core, and check the agents' start, which must
-    /// overload the replicas; needs permission to create control groups
-    #[arg(long, value_name = "PERCENT", value_parser = value_parser!(u32).range(1..=10_000), conflicts_with_all = ["fault", "peers"])]
-    overload: Option<u32>,
-    /// Connect the agents through a simulated load balancer, which picks a random replica
-    #[arg(long, conflicts_with = "kinds")]
-    load_balancer: bool,
-    /// Also fail if a hardware-dependent result, such as CPU time, misses its documented target
-    #[arg(long)]
-    judge: bool,
-}
-
-fn duration(text: &str) -> Result<Duration, String> {
-    match parse_duration(text).map_err(|error| error.to_string())? {
-        duration if duration >= INTERVAL => Ok(duration),
-        _ => Err("the duration must be at least 30s, which is one heartbeat interval".to_owned()),
-    }
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, Serialize, Deserialize)]
-enum AgentKind {
-    /// The real agent of this build
-    Current,
-    /// An emulated 0.2.0 agent
-    #[value(name = "0.2.0")]
-    Released,
-    /// An emulated daemon of the Go implementation; half use HTTP/1.1 and half use HTTP/2
-    Go,
-}
+use crate::{error::ChaosError, host::Host, proc::GroupOptions};
 
 impl AgentsOptions {
     fn subjects(&self) -> Vec<Subject> {

@@ -9,8 +9,8 @@ use navarch_client::{
 use navarch_proto::api::ListEventsRequest;
 
 use super::{
-    INTERVAL,
     fleet::Fleet,
+    options::INTERVAL,
     report::{Metric, Metrics},
     sample::Sample,
 };

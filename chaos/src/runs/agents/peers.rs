@@ -2,35 +2,17 @@
 
 use std::path::Path;
 
-use clap::ValueEnum;
 use serde::Deserialize;
 use tokio::process::Command;
 
 use super::{
-    AgentsOptions, INTERVAL,
+    options::{AgentsOptions, INTERVAL, Peer},
     report::{Metric, Metrics},
 };
 use crate::error::ChaosError;
 
 const PYTHON: &str = "target/peers/bin/python";
 const SCRIPT: &str = "tests/peers/heartbeat_cost.py";
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(super) enum Peer {
-    /// Three Nomad servers, whose nodes send only heartbeats
-    Nomad,
-    /// Three etcd members, with one lease per node
-    Etcd,
-}
-
-impl Peer {
-    pub(super) fn name(self) -> &'static str {
-        match self {
-            Self::Nomad => "nomad",
-            Self::Etcd => "etcd",
-        }
-    }
-}
 
 #[derive(Deserialize)]
 struct Measured {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
-use super::{AgentKind, AgentsOptions, peers::Peer};
+use super::options::{AgentKind, AgentsOptions, Peer};
 use crate::report::Report;
 
 /// The leader writes a summary of heartbeats to the Raft log every 5 s, regardless of fleet size.

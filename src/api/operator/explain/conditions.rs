@@ -9,7 +9,10 @@ use navarch_proto::{
     fleet::not_ready::Verdict,
 };
 
-use super::{check_clearing, finding, relative_to};
+use super::{
+    check_clearing,
+    lines::{finding, relative_to},
+};
 use crate::durations::relative;
 
 /// Returns one line of explanation for each of the node's conditions and holds (reasons why it is

@@ -3,7 +3,10 @@ use navarch_proto::api::ExplainResponse;
 use navarch_provider::set_up::set_up_of;
 use tonic::Status;
 
-use super::{finding, operation::outlook, when};
+use super::{
+    lines::{finding, when},
+    operation::outlook,
+};
 
 /// Explains an instance's state and what it is waiting for.
 pub(super) fn explain(

@@ -6,7 +6,7 @@ use navarch_fleet::{Feature, FleetState, LogTime, describe_outcome};
 use navarch_proto::api::{ExplainResponse, JobOutcome, JobRecord};
 use tonic::Status;
 
-use super::{finding, relative_to};
+use super::lines::{finding, relative_to};
 
 /// The maximum number of records in an explanation.
 const MAX_RECORDS: usize = 100;

@@ -1,4 +1,4 @@
-use navarch_fleet::OperationId;
+use navarch_fleet::{LogTime, OperationId};
 use navarch_proto::{
     api::{HealthStatus, RegisterNodeRequest},
     fleet::{

@@ -4,6 +4,7 @@ mod check_clearing;
 mod conditions;
 mod instance;
 mod job;
+mod lines;
 mod node;
 mod operation;
 mod pool;
@@ -12,12 +13,8 @@ mod pool_operations;
 mod pool_workload;
 mod repair;
 
-use navarch_fleet::{BreakerKey, FleetState, LogTime, Scope};
-use navarch_proto::{
-    api::{ExplainRequest, ExplainResponse, Finding, FleetEvent},
-    timestamp::to_unix_ms,
-};
-use prost_types::Timestamp;
+use navarch_fleet::{FleetState, Scope};
+use navarch_proto::api::{ExplainRequest, ExplainResponse, FleetEvent};
 use tonic::Status;
 
 pub(crate) use self::{
@@ -27,10 +24,7 @@ pub(crate) use self::{
 pub(super) use self::{operation::outlook, pool::explain as explain_pool};
 
 use super::event::list_events::concerns;
-use crate::{
-    call::{Answer, Call},
-    durations::relative,
-};
+use crate::call::{Answer, Call};
 
 /// The maximum number of events in an explanation.
 const MAX_EVENTS: usize = 20;
@@ -68,61 +62,6 @@ fn newest_events(fleet: &FleetState, subject: &str, scope: &Scope) -> Vec<FleetE
     let all: Vec<_> = all.collect();
     let skipped = all.len().saturating_sub(MAX_EVENTS);
     all[skipped..].iter().map(|event| FleetEvent::clone(event)).collect()
-}
-
-/// Creates a finding, which is one labeled line of `navarch explain`. Programs match on `topic`, so
-/// a released topic must not change. The CLI maps some topics to clearer labels.
-fn finding(topic: &str, text: impl Into<String>) -> Finding {
-    Finding { topic: topic.to_owned(), text: text.into() }
-}
-
-/// Returns a line of explanation for each circuit breaker in `keys` that is open or overridden.
-fn breakers(
-    fleet: &FleetState,
-    keys: impl IntoIterator<Item = BreakerKey>,
-    now: LogTime,
-) -> Vec<Finding> {
-    let findings = keys.into_iter().filter_map(|key| {
-        let breaker = fleet.breaker(&key)?;
-        let forced = breaker.force(now);
-        let word = match (breaker.is_open(now), forced.is_some()) {
-            (true, false) => "stopped by the circuit breaker of",
-            (true, true) => "stopped, because an operator manually opened the circuit breaker of",
-            (false, true) => "not stopped by the manually closed circuit breaker of",
-            (false, false) => return None,
-        };
-        let since = breaker.open_since(now).map(|at| format!(", {}", when(at, now)));
-        let until = forced.map(|forced| format!(", ending {}", when(forced.until, now)));
-        let calm = breaker.opening.as_ref().and_then(|opening| opening.calm_since);
-        let calm = calm.map(|at| format!("; failure rate low since {}", when(at, now)));
-        let text = format!(
-            "node replacement and lost-node detection are {word} {key}{}{}: {}{}",
-            since.unwrap_or_default(),
-            until.unwrap_or_default(),
-            breaker.reason(now),
-            calm.unwrap_or_default()
-        );
-        Some(finding("breaker", text))
-    });
-    findings.collect()
-}
-
-fn log_time(at: &Timestamp) -> LogTime {
-    LogTime::from_ms(to_unix_ms(at))
-}
-
-/// Formats a time of an API message relative to `now` and rounded, if the time is set.
-fn relative_to(at: Option<&Timestamp>, now: LogTime) -> Option<String> {
-    at.map(|at| relative(log_time(at), now))
-}
-
-/// Formats a time relative to `now`, such as `40 s ago` or `in 40 s`.
-fn when(at: LogTime, now: LogTime) -> String {
-    let (at, now) = (at.as_ms(), now.as_ms());
-    match at > now {
-        true => format!("in {} s", (at - now).div_ceil(1_000)),
-        false => format!("{} s ago", (now - at) / 1_000),
-    }
 }
 
 #[cfg(test)]

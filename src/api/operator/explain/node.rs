@@ -4,7 +4,11 @@ use navarch_proto::api::{
 };
 use tonic::Status;
 
-use super::{breakers, conditions, finding, operation, repair, when};
+use super::{
+    conditions,
+    lines::{breakers, finding, when},
+    operation, repair,
+};
 use crate::{agent::gpu_driver, call::unknown_node};
 
 const IN_OUTAGE: &str = "unreachable together with other nodes of its switch or NVLink domain";

@@ -4,7 +4,7 @@
 use navarch_fleet::{FleetState, LogTime, Node, Step};
 use navarch_proto::api::{Finding, OperationInfo, OperationStep};
 
-use super::{finding, log_time, relative_to, when};
+use super::lines::{finding, log_time, relative_to, when};
 
 /// Explains the node's current operation, such as a repair. If there is none, returns the reason
 /// for that and the result of the last operation.

@@ -8,7 +8,10 @@ use navarch_scaling::{Autoscalers, from_inputs, with_demand};
 use navarch_store::liveness::Liveness;
 use tonic::Status;
 
-use super::{breakers, finding, pool_launches, pool_operations, pool_workload, when};
+use super::{
+    lines::{breakers, finding, when},
+    pool_launches, pool_operations, pool_workload,
+};
 use crate::operator::{instance::adopt_mode::suspension, pool::get_pool::no_such_pool};
 
 /// Explains a pool's size and target.

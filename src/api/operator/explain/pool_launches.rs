@@ -7,7 +7,7 @@ use navarch_proto::{
 };
 use navarch_provider::drift::{instance_type, known_types};
 
-use super::{finding, when};
+use super::lines::{finding, when};
 
 /// Reports locations where instances failed soon after launch, with troubleshooting hints.
 pub(super) fn launches(fleet: &FleetState, pool: &Pool, now: LogTime) -> Vec<Finding> {

@@ -7,7 +7,7 @@ use navarch_rollout::progress;
 use navarch_scaling::ScaleDownPlan;
 use navarch_store::liveness::Liveness;
 
-use super::finding;
+use super::lines::finding;
 use crate::operator::pool::scale_pool::awaited_node;
 
 /// The maximum number of operations that are listed.

@@ -3,7 +3,10 @@
 use navarch_fleet::{FleetState, LogTime, Pool};
 use navarch_proto::{api::Finding, fleet::PoolSpec};
 
-use super::{conditions::not_ready, finding, when};
+use super::{
+    conditions::not_ready,
+    lines::{finding, when},
+};
 
 /// The maximum number of nodes that a pool's explanation lists as unusable, or as still draining.
 const MAX_NODES: usize = 10;

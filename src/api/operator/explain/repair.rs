@@ -4,7 +4,7 @@ use navarch_fleet::{
 };
 use navarch_proto::api::Finding;
 
-use super::{finding, when};
+use super::lines::{finding, when};
 
 /// Reports the completed repairs of an unhealthy node and the next one.
 pub(super) fn findings(fleet: &FleetState, node: &Node, now: LogTime) -> Vec<Finding> {
