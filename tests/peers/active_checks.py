@@ -25,7 +25,7 @@ from typing import Any
 sys.dont_write_bytecode = True  # Keep __pycache__ out of the source tree.
 
 import programs as shared
-from programs import PROGRAM, Programs, wait_for
+from programs import PROGRAM, Programs, kill, wait_for
 
 EXAMPLES = pathlib.Path(__file__).resolve().parents[2] / "deploy/checks"
 # All processes of the test end with the first one in the namespaces.
@@ -108,8 +108,7 @@ class Machine:
         return self.programs.start(f"{self.name}-{self.boots}", ["ip", "netns", "exec", self.name, PROGRAM, *agent])
 
     def restart(self) -> None:
-        self.agent.kill()
-        self.agent.wait()
+        kill(self.agent)
         self.agent = self.boot()
 
 
@@ -124,9 +123,8 @@ def all_are_active() -> bool:
 def search(programs: Programs, replicas: dict[str, subprocess.Popen[bytes]]) -> None:
     report, output = programs.folder / "report.html", programs.folder / "sweep.json"
     command = [PROGRAM, "--server", SERVERS, "-o", "json", "check", "run", "--pool", "p", "--report", str(report)]
-    with output.open("wb") as stdout, (programs.folder / "check-run.log").open("wb") as stderr:
-        waiting = subprocess.Popen(command, stdout=stdout, stderr=stderr)
-    programs.started.append(waiting)
+    with output.open("wb") as stdout:
+        waiting = programs.spawn("check-run", command, os.environ, stdout=stdout)
 
     def leader_in_round_two() -> str | None:
         assert waiting.poll() is None, f"`check run` ended before the second round\n{state_of_group()}"
@@ -270,12 +268,9 @@ def main() -> None:
     arguments = parser.parse_args()
     if arguments.inside:
         started = time.monotonic()
-        try:
-            check(Programs(arguments.inside), arguments.torch)
-        except BaseException:
-            for log in sorted(arguments.inside.glob("*.log")):
-                print(f"== {log.name}\n{log.read_text(errors='replace')[-2000:]}", file=sys.stderr)
-            raise
+        programs = Programs(arguments.inside)
+        with programs.logs_on_failure():
+            check(programs, arguments.torch)
         print(f"took {time.monotonic() - started:.0f} s")
         return
     torch = install_torch() if arguments.install_torch else arguments.torch

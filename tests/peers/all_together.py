@@ -14,20 +14,19 @@ import itertools
 import os
 import pathlib
 import re
-import signal
 import ssl
 import subprocess
 import sys
 import time
 import urllib.request
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from typing import Any
 
 import scheduler_kubernetes
 import scheduler_slurm
 import yaml
 from dev_group import BIN, TOKEN
-from programs import LIMIT, PROGRAM, Programs, free_port, is_open, wait_for
+from programs import LIMIT, PROGRAM, Programs, free_port, frozen, is_open, wait_for
 from scheduler_fleet import Group, Machines, Scheduler, Testbed, addresses, testbed
 
 AGENT_TOKEN = "a-token-that-agents-share"
@@ -87,17 +86,6 @@ class Kubernetes(scheduler_kubernetes.Kubernetes):
     def power_off(self, machine: str) -> None:
         """A machine may fail before its Pods are evicted."""
         self.api.send("DELETE", f"{scheduler_kubernetes.NODES}/gpu-{machine}")
-
-
-@contextlib.contextmanager
-def frozen(*processes: subprocess.Popen[bytes]) -> Iterator[None]:
-    for process in processes:
-        process.send_signal(signal.SIGSTOP)
-    try:
-        yield
-    finally:
-        for process in processes:
-            process.send_signal(signal.SIGCONT)
 
 
 class Fleet:

@@ -7,6 +7,7 @@ FOLDER receives screenshots of rare states. screenshots.py covers the usual ones
 
 from __future__ import annotations
 
+import contextlib
 import http.server
 import json
 import os
@@ -15,7 +16,6 @@ import shutil
 import signal
 import subprocess
 import sys
-import tempfile
 import threading
 import time
 import urllib.error
@@ -312,32 +312,20 @@ def main() -> None:
     if absent:
         print(f"SKIPPED: web UI browser tests: no {', '.join(absent)} (Debian's packages chromium and chromium-driver)")
         return
-    with tempfile.TemporaryDirectory(prefix="navarch-browser-") as folder:
-        programs, browser = Programs(pathlib.Path(folder)), None
-        try:
-            group, browser = Group(programs), Browser(programs)
-            checks = [
-                sign_in_requires_valid_token, node_ids_are_escaped, ui_works_with_keyboard_only, ui_updates_live, provider_errors_are_escaped,
-                enter_in_a_field_changes_nothing, uncordon_after_fault_needs_confirmation, ui_passes_accessibility_checks,
-            ]
-            for check in checks:
-                check(browser, group)
-                print(f"{check.__name__.replace('_', ' ')}: ok", flush=True)
-            ui_survives_leader_loss(browser, group)
-            print("ui survives leader loss: ok", flush=True)
-            errors = browser.errors()
-            assert not errors, errors
-        except BaseException:
-            time.sleep(0.2)
-            for log in sorted(programs.folder.glob("*.log")):
-                print(f"== {log.name}\n{log.read_text(errors='replace')[-1500:]}", file=sys.stderr)
-            raise
-        finally:
-            try:
-                if browser:
-                    browser.send("DELETE", "")
-            finally:
-                programs.end()
+    with Programs.temporary("navarch-browser-") as programs, contextlib.ExitStack() as stack, programs.logs_on_failure():
+        group, browser = Group(programs), Browser(programs)
+        stack.callback(browser.send, "DELETE", "")
+        checks = [
+            sign_in_requires_valid_token, node_ids_are_escaped, ui_works_with_keyboard_only, ui_updates_live, provider_errors_are_escaped,
+            enter_in_a_field_changes_nothing, uncordon_after_fault_needs_confirmation, ui_passes_accessibility_checks,
+        ]
+        for check in checks:
+            check(browser, group)
+            print(f"{check.__name__.replace('_', ' ')}: ok", flush=True)
+        ui_survives_leader_loss(browser, group)
+        print("ui survives leader loss: ok", flush=True)
+        errors = browser.errors()
+        assert not errors, errors
 
 
 if __name__ == "__main__":

@@ -107,10 +107,8 @@ def check_provider(folder: pathlib.Path, provider: str, environment: dict[str, s
         listed = json.loads(subprocess.run(command, capture_output=True, text=True, check=False).stdout or "[]")
         return {one["topic"]: one["text"] for one in listed if "there is no provider" not in one["text"]}
 
-    try:
+    with programs:
         return dict(wait_for("the provider", checks))
-    finally:
-        programs.end()
 
 
 def home(folder: pathlib.Path, files: dict[str, str]) -> pathlib.Path:

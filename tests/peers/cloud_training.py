@@ -8,7 +8,6 @@ from __future__ import annotations
 import json
 import pathlib
 import sys
-import tempfile
 import time
 from collections import Counter
 from typing import Any
@@ -269,16 +268,9 @@ pools:
 
 def main() -> None:
     for check in (training_pools_launch_on_google, training_pools_launch_on_moto):
-        with tempfile.TemporaryDirectory(prefix="navarch-training-") as folder:
-            programs = Programs(pathlib.Path(folder))
-            try:
-                check(programs)
-                print(f"{check.__name__.replace('_', ' ')}: ok", flush=True)
-            except BaseException:
-                print((programs.folder / "replica.log").read_text(errors="replace")[-2500:], file=sys.stderr)
-                raise
-            finally:
-                programs.end()
+        with Programs.temporary("navarch-training-") as programs, programs.logs_on_failure("replica.log"):
+            check(programs)
+            print(f"{check.__name__.replace('_', ' ')}: ok", flush=True)
 
 
 if __name__ == "__main__":

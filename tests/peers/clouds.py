@@ -12,7 +12,6 @@ import base64
 import json
 import pathlib
 import sys
-import tempfile
 from typing import Any
 
 import boto3
@@ -172,23 +171,15 @@ pools:
 
 
 def main() -> None:
-    with tempfile.TemporaryDirectory(prefix="navarch-clouds-") as folder:
-        programs = Programs(pathlib.Path(folder))
-        try:
-            for check in (
-                boto3_understands_the_fake,
-                lambdas_client_understands_the_fake,
-                googles_client_understands_the_fake,
-                providers_send_valid_requests,
-            ):
-                check(programs)
-                print(f"{check.__name__.replace('_', ' ')}: ok", flush=True)
-        except BaseException:
-            for log in sorted(programs.folder.glob("*.log")):
-                print(f"== {log.name}\n{log.read_text(errors='replace')[-1500:]}", file=sys.stderr)
-            raise
-        finally:
-            programs.end()
+    with Programs.temporary("navarch-clouds-") as programs, programs.logs_on_failure():
+        for check in (
+            boto3_understands_the_fake,
+            lambdas_client_understands_the_fake,
+            googles_client_understands_the_fake,
+            providers_send_valid_requests,
+        ):
+            check(programs)
+            print(f"{check.__name__.replace('_', ' ')}: ok", flush=True)
 
 
 if __name__ == "__main__":

@@ -14,7 +14,6 @@ import re
 import shutil
 import ssl
 import subprocess
-import sys
 import tempfile
 import urllib.error
 import urllib.request
@@ -272,14 +271,11 @@ def main() -> None:
         clean_up()
         cluster = Cluster(programs)
         try:
-            cluster.begin()
-            print("single-node cluster: ok", flush=True)
-            pool_scales_and_replaces_pods(programs, cluster)
-            print("a pool of Pods: ok", flush=True)
-        except BaseException:
-            for log in (*sorted(programs.folder.glob("*.log")), *programs.folder.glob("pod-logs/*/*/*.log")):
-                print(f"== {log.name}\n{log.read_text(errors='replace')[-3000:]}", file=sys.stderr)
-            raise
+            with programs.logs_on_failure("*.log", "pod-logs/*/*/*.log"):
+                cluster.begin()
+                print("single-node cluster: ok", flush=True)
+                pool_scales_and_replaces_pods(programs, cluster)
+                print("a pool of Pods: ok", flush=True)
         finally:
             cluster.end()
             programs.end()

@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
-import contextlib
 import json
 import os
 import pathlib
 import subprocess
-import tempfile
 import urllib.error
 import urllib.request
-from collections.abc import Iterator
 from typing import Any
 
 from programs import LIMIT, PROGRAM, Programs, free_dev_port, wait_for
@@ -20,16 +17,6 @@ BIN = ROOT / "target/peers/bin"
 TOKEN = "a-token-of-operators"
 # Long timings keep the leader stable while other checks load the CPUs.
 CLUSTER = "cluster: {replica: r1, timings: {heartbeat: 250ms, election_min: 1s, election_max: 2s}}\n"
-
-
-@contextlib.contextmanager
-def running() -> Iterator[Programs]:
-    with tempfile.TemporaryDirectory(prefix="navarch-") as folder:
-        programs = Programs(pathlib.Path(folder))
-        try:
-            yield programs
-        finally:
-            programs.end()
 
 
 class DevGroup:

@@ -5,10 +5,8 @@
 
 from __future__ import annotations
 
-import pathlib
 import statistics
 import sys
-import tempfile
 
 from chromium import Browser
 from programs import Programs
@@ -23,19 +21,15 @@ return new Promise(done => new PerformanceObserver(list => {
 
 def main() -> None:
     url = f"http://127.0.0.1:{int(sys.argv[1])}/ui/"
-    with tempfile.TemporaryDirectory(prefix="navarch-paint-") as folder:
-        programs = Programs(pathlib.Path(folder))
+    with Programs.temporary("navarch-paint-") as programs:
         took: list[float] = []
+        browser = Browser(programs)
         try:
-            browser = Browser(programs)
-            try:
-                for _ in range(LOADS):
-                    browser.go(url)
-                    took.append(browser.run(PAINTED))
-            finally:
-                browser.send("DELETE", "")
+            for _ in range(LOADS):
+                browser.go(url)
+                took.append(browser.run(PAINTED))
         finally:
-            programs.end()
+            browser.send("DELETE", "")
     print(f"first paint of {LOADS} loads: p50 {statistics.median(took):.0f} ms, {min(took):.0f} to {max(took):.0f} ms")
 
 

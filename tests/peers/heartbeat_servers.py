@@ -16,7 +16,7 @@ import subprocess
 from collections.abc import Awaitable, Callable
 from typing import Any
 
-from programs import free_port
+from programs import Programs, free_port
 
 HOST = "127.0.0.1"
 SERVERS = 3
@@ -37,8 +37,7 @@ class Servers(abc.ABC):
     """Three servers on loopback, which keep a silent node for at least `ttl` seconds."""
 
     def __init__(self, folder: pathlib.Path, ttl: int) -> None:
-        self.folder, self.ttl = folder, ttl
-        self.processes: list[subprocess.Popen[bytes]] = []
+        self.folder, self.ttl, self.programs = folder, ttl, Programs(folder)
         self.api_ports = self.choose_ports()
         self.certificate, self.key = str(folder / "certificate.pem"), str(folder / "key.pem")
         command = ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-subj", "/CN=benchmark"]
@@ -70,27 +69,23 @@ class Servers(abc.ABC):
         """Starts a server that is killed when the calling thread exits. It inherits no settings from the environment."""
         command = ["setpriv", "--pdeathsig", "KILL", *arguments]
         environment = {"PATH": os.environ["PATH"], "HOME": str(self.folder)}
-        with (self.folder / f"{len(self.processes)}.log").open("wb") as log:
-            self.processes.append(subprocess.Popen(command, env=environment, stdout=log, stderr=log))
+        self.programs.spawn(str(len(self.programs.started)), command, environment)
 
     def end(self) -> None:
-        for process in self.processes:
-            process.kill()
-        for process in self.processes:
-            process.wait()
+        self.programs.kill()
 
     def logs(self) -> str:
         paths = sorted(self.folder.glob("*.log"))
         return "\n".join(f"server {path.stem}: {line}" for path in paths for line in path.read_text().splitlines()[-5:])
 
     def require_running(self) -> None:
-        if any(process.poll() is not None for process in self.processes):
+        if any(process.poll() is not None for process in self.programs.started):
             raise PeerError("a server has exited")
 
     def stat(self, field: int) -> int:
         """Returns the sum over the servers of a field of /proc/PID/stat, numbered as in proc(5)."""
         self.require_running()
-        lines = (pathlib.Path(f"/proc/{process.pid}/stat").read_text() for process in self.processes)
+        lines = (pathlib.Path(f"/proc/{process.pid}/stat").read_text() for process in self.programs.started)
         return sum(int(line.rpartition(")")[2].split()[field - 3]) for line in lines)
 
     def cpu_seconds(self) -> float:

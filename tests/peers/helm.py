@@ -14,8 +14,6 @@ import os
 import re
 import shutil
 import subprocess
-import sys
-import tempfile
 from pathlib import Path
 from typing import Any
 
@@ -232,16 +230,8 @@ def main() -> None:
     if program is None:
         print(f"SKIPPED: Helm chart: cannot install Helm {VERSION}, which needs micromamba")
         return
-    with tempfile.TemporaryDirectory(prefix="navarch-helm-") as folder:
-        programs = Programs(Path(folder))
-        try:
-            check(programs, Helm(program, programs.folder))
-        except BaseException:
-            for log in sorted(programs.folder.glob("*.log")):
-                print(f"== {log.name}\n{log.read_text(errors='replace')[-2000:]}", file=sys.stderr)
-            raise
-        finally:
-            programs.end()
+    with Programs.temporary("navarch-helm-") as programs, programs.logs_on_failure():
+        check(programs, Helm(program, programs.folder))
 
 
 if __name__ == "__main__":

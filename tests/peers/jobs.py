@@ -11,19 +11,16 @@ import argparse
 import pathlib
 import shutil
 import statistics
-import subprocess
-import sys
 import sysconfig
 import time
 from collections.abc import Callable
 from typing import Any
 
-import scheduler_slurm
 from programs import wait_for
 from scheduler_fleet import POOL, Group, Machines, Scheduler, Testbed, testbed
 from scheduler_kubernetes import GPU, LABELS, PODS, Kubernetes
 from scheduler_slurm import Slurm
-from schedulers import MISSING
+from schedulers import MISSING, run_concurrently
 
 JOBS = "/apis/batch/v1/namespaces/default/jobs"
 # Longer than the default `fatal_deadline`, in seconds.
@@ -202,17 +199,9 @@ def main() -> None:
     if unknown := set(arguments.names) - MISSING.keys():
         parser.error(f"unknown scheduler {', '.join(unknown)}; choose from {', '.join(MISSING)}")
     if arguments.play:
-        return play(arguments.play, arguments.measure)
-    plays = {}
-    for name in arguments.names or MISSING:
-        if reason := MISSING[name]():
-            print(f"SKIPPED: {name}: {reason}", flush=True)
-            continue
-        isolated = scheduler_slurm.ISOLATED if name == "slurm" else ()
-        plays[name] = subprocess.Popen([*isolated, sys.executable, __file__, "--play", name, "--measure", str(arguments.measure)])
-    if failed := [name for name, process in plays.items() if process.wait() != 0]:
-        raise SystemExit(f"FAILED: {', '.join(failed)}")
-    return None
+        play(arguments.play, arguments.measure)
+    else:
+        run_concurrently(__file__, arguments.names or list(MISSING), ["--measure", str(arguments.measure)])
 
 
 if __name__ == "__main__":

@@ -14,7 +14,7 @@ import termios
 from concurrent.futures import ThreadPoolExecutor
 
 import yaml
-from dev_group import ROOT, TOKEN, DevGroup, default_fleet, running
+from dev_group import ROOT, TOKEN, DevGroup, default_fleet
 from programs import LIMIT, PROGRAM, Programs, free_dev_port, wait_for
 
 
@@ -105,11 +105,11 @@ def context_file_names_a_token_file_and_may_not_be_silently_empty(group: DevGrou
 def top_quits_on_q_and_restores_the_terminal(group: DevGroup) -> None:
     keyboard, terminal = pty.openpty()
     termios.tcsetwinsize(terminal, (50, 120))
-    top = subprocess.Popen(["setsid", "--ctty", PROGRAM, "top"], stdin=terminal, stdout=terminal, env=os.environ | group.environment(TOKEN))
-    group.programs.started.append(top)
-    wait_for("unbuffered input", lambda: not termios.tcgetattr(terminal)[3] & termios.ICANON)
-    os.write(keyboard, b"q")
-    assert top.wait(LIMIT) == 0 and termios.tcgetattr(terminal)[3] & termios.ICANON
+    top = group.programs.spawn("top", ["setsid", "--ctty", PROGRAM, "top"], os.environ | group.environment(TOKEN), stdin=terminal, stdout=terminal)
+    with group.programs.logs_on_failure("top.log"):
+        wait_for("unbuffered input", lambda: not termios.tcgetattr(terminal)[3] & termios.ICANON)
+        os.write(keyboard, b"q")
+        assert top.wait(LIMIT) == 0 and termios.tcgetattr(terminal)[3] & termios.ICANON
 
 
 def injected_faults_end_as_the_quick_start_says(group: DevGroup) -> None:
@@ -148,7 +148,7 @@ def secured_group_deploys_with_the_commands_of_the_manual(programs: Programs) ->
 
 
 def main() -> None:
-    with running() as programs:
+    with Programs.temporary() as programs:
         secured_group_deploys_with_the_commands_of_the_manual(programs)
         group = default_fleet(programs)
         for check in (

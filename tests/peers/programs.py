@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+import contextlib
 import json
 import os
 import pathlib
 import random
+import signal
 import socket
 import subprocess
+import sys
+import tempfile
 import time
-from collections.abc import Callable
-from typing import Any
+from collections.abc import Callable, Iterator, Mapping
+from typing import IO, Any, Self
 
 PROGRAM = os.environ.get("NAVARCH", "target/debug/navarch")
 SECRET = "a-secret-access-key"
@@ -41,16 +45,35 @@ def free_dev_port() -> int:
 
 
 class Programs:
-    """Tracks the processes that a check starts, so that it can terminate them."""
+    """The processes of a check, with their logs in `folder`. As a context manager, it stops them on exit."""
 
     def __init__(self, folder: pathlib.Path) -> None:
         self.folder = folder
         self.started: list[subprocess.Popen[bytes]] = []
 
+    @classmethod
+    @contextlib.contextmanager
+    def temporary(cls, prefix: str = "navarch-") -> Iterator[Self]:
+        """Uses a temporary folder, which is removed after the processes have stopped."""
+        with tempfile.TemporaryDirectory(prefix=prefix) as folder, cls(pathlib.Path(folder)) as programs:
+            yield programs
+
+    def __enter__(self) -> Self:
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.end()
+
     def start(self, name: str, arguments: list[str], **environment: str) -> subprocess.Popen[bytes]:
-        log = (self.folder / f"{name}.log").open("wb")
-        everything = {**os.environ, **environment}
-        process = subprocess.Popen(arguments, env=everything, stdout=log, stderr=log)
+        """Starts a process that logs to NAME.log, and adds `environment` to the variables that it inherits."""
+        return self.spawn(name, arguments, os.environ | environment)
+
+    def spawn(
+        self, name: str, arguments: list[str], environment: Mapping[str, str], stdin: int | None = None, stdout: IO[bytes] | int | None = None
+    ) -> subprocess.Popen[bytes]:
+        """Like `start`, but `environment` has all the variables, and standard input and output can be redirected."""
+        with (self.folder / f"{name}.log").open("wb") as log:
+            process = subprocess.Popen(arguments, env=environment, stdin=stdin, stdout=log if stdout is None else stdout, stderr=log)
         self.started.append(process)
         return process
 
@@ -69,8 +92,43 @@ class Programs:
             try:
                 process.wait(timeout=10)
             except subprocess.TimeoutExpired:
-                process.kill()
-                process.wait()
+                kill(process)
+
+    def kill(self) -> None:
+        """Stops all processes at once, without a graceful shutdown."""
+        kill(*self.started)
+
+    @contextlib.contextmanager
+    def logs_on_failure(self, *patterns: str) -> Iterator[None]:
+        """Prints the end of each log if the block fails. `patterns` select files in the folder; the default is `*.log`."""
+        try:
+            yield
+        except BaseException:
+            # A process may not have logged the cause yet.
+            time.sleep(0.2)
+            for pattern in patterns or ("*.log",):
+                for log in sorted(self.folder.glob(pattern)):
+                    print(f"== {log.name}\n{log.read_text(errors='replace')[-3000:]}", file=sys.stderr)
+            raise
+
+
+def kill(*processes: subprocess.Popen[bytes]) -> None:
+    """Sends SIGKILL to all the processes, and then waits for them."""
+    for process in processes:
+        process.kill()
+    for process in processes:
+        process.wait()
+
+
+@contextlib.contextmanager
+def frozen(*processes: subprocess.Popen[bytes]) -> Iterator[None]:
+    for process in processes:
+        process.send_signal(signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        for process in processes:
+            process.send_signal(signal.SIGCONT)
 
 
 def is_open(port: int) -> bool:

@@ -13,11 +13,9 @@ import functools
 import http.server
 import json
 import os
-import pathlib
 import pty
 import subprocess
 import sys
-import tempfile
 import threading
 from concurrent.futures import ThreadPoolExecutor
 
@@ -199,8 +197,8 @@ SCENARIOS = {
 
 
 def play(name: str, size: int) -> None:
-    with tempfile.TemporaryDirectory(prefix="navarch-rollouts-") as folder:
-        fleet = Fleet(name, Programs(pathlib.Path(folder)))
+    with Programs.temporary("navarch-rollouts-") as programs:
+        fleet = Fleet(name, programs)
         try:
             SCENARIOS[name](fleet, size)
             fleet.log("passed")
@@ -209,9 +207,7 @@ def play(name: str, size: int) -> None:
             raise
         finally:
             # The last replica would wait for a successor before it exits.
-            for process in fleet.programs.started:
-                process.kill()
-            fleet.programs.end()
+            programs.kill()
 
 
 def main() -> None:

@@ -9,7 +9,6 @@ import pathlib
 import re
 import subprocess
 import sys
-import tempfile
 import time
 import urllib.request
 import uuid
@@ -18,7 +17,7 @@ from dataclasses import dataclass
 from typing import Any, Protocol
 
 import yaml
-from programs import PROGRAM, Programs, wait_for
+from programs import PROGRAM, Programs, kill, wait_for
 
 from cluster import ROOT
 
@@ -185,8 +184,7 @@ class Group:
     def kill_leader(self) -> None:
         """Kills the leader with SIGKILL, and starts it again when another replica leads."""
         name = wait_for("a leader", self.leader)
-        self.processes[name].kill()
-        self.processes[name].wait()
+        kill(self.processes[name])
         self.kills += 1
         wait_for("the next leader", lambda: self.leader() not in ("", name))
         self.processes[name] = self.start(name)
@@ -214,8 +212,8 @@ class Group:
 class Testbed:
     """The processes of one test."""
 
-    def __init__(self, name: str, folder: pathlib.Path) -> None:
-        self.name, self.programs, self.begun = name, Programs(folder), time.monotonic()
+    def __init__(self, name: str, programs: Programs) -> None:
+        self.name, self.programs, self.begun = name, programs, time.monotonic()
         self.schedulers: list[Scheduler] = []
         self.group: Group | None = None
 
@@ -240,8 +238,8 @@ class Testbed:
 @contextlib.contextmanager
 def testbed(name: str) -> Iterator[Testbed]:
     """Prints the logs if the test fails, and ends its processes."""
-    with tempfile.TemporaryDirectory(prefix="navarch-schedulers-") as folder:
-        bed = Testbed(name, pathlib.Path(folder))
+    with Programs.temporary("navarch-schedulers-") as programs:
+        bed = Testbed(name, programs)
         try:
             yield bed
         except BaseException:
@@ -249,9 +247,7 @@ def testbed(name: str) -> Iterator[Testbed]:
             raise
         finally:
             # Use SIGKILL, because kube-apiserver shuts down slowly after etcd has exited, and `unshare` ignores SIGTERM.
-            for process in bed.programs.started:
-                process.kill()
-            bed.programs.end()
+            programs.kill()
             for scheduler in bed.schedulers:
                 scheduler.end()
 
@@ -323,8 +319,7 @@ class Machines:
 
     def reboot(self, machine: str) -> None:
         """Restarts the agent with a new boot ID. The scheduler does not notice."""
-        self.agents[machine].kill()
-        self.agents[machine].wait()
+        kill(self.agents[machine])
         self.new_boot_id(machine)
         self.start_agent(machine)
 

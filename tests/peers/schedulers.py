@@ -38,14 +38,15 @@ def play(bed: Testbed, short: bool) -> None:
         story.spare_is_activated(replacing)
 
 
-def run_concurrently(names: list[str], short: bool) -> None:
+def run_concurrently(script: str, names: list[str], flags: list[str]) -> None:
+    """Runs `script --play NAME` for each scheduler that is installed, and waits for all of them."""
     stories = {}
     for name in names:
         if reason := MISSING[name]():
             print(f"SKIPPED: {name}: {reason}", flush=True)
             continue
         isolated = scheduler_slurm.ISOLATED if name == "slurm" else ()
-        stories[name] = subprocess.Popen([*isolated, sys.executable, __file__, "--play", name, *(["--short"] if short else [])])
+        stories[name] = subprocess.Popen([*isolated, sys.executable, script, "--play", name, *flags])
     failed = [name for name, story in stories.items() if story.wait() != 0]
     if failed:
         raise SystemExit(f"FAILED: {', '.join(failed)}")
@@ -63,7 +64,7 @@ def main() -> None:
         with testbed(arguments.play) as bed:
             play(bed, arguments.short)
     else:
-        run_concurrently(arguments.names or list(MISSING), arguments.short)
+        run_concurrently(__file__, arguments.names or list(MISSING), ["--short"] if arguments.short else [])
 
 
 if __name__ == "__main__":

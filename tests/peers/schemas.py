@@ -10,7 +10,8 @@ import subprocess
 import sys
 
 import yaml
-from dev_group import BIN, ROOT, TOKEN, DevGroup, running
+from dev_group import BIN, ROOT, TOKEN, DevGroup
+from programs import Programs
 
 FLEET = "providers: {fake: {type: fake}}\npools: {training: {provider: fake, instance_type: h100-8x, min_nodes: 2, max_nodes: 4}}\n"
 CHECKS = "not_a_server_error,status_code_conformance,content_type_conformance,response_schema_conformance"
@@ -69,7 +70,7 @@ def check_api(group: DevGroup, examples: str) -> None:
 
 
 if __name__ == "__main__":
-    with running() as programs:
+    with Programs.temporary() as programs:
         dev = DevGroup(programs, FLEET, "--replicas", "1")
         check_configurations(dev)
         check_api(dev, sys.argv[1] if sys.argv[1:] else "10")

@@ -9,8 +9,8 @@ import pathlib
 import sys
 
 from chromium import ENTER, Browser
-from dev_group import ROOT, TOKEN, DevGroup, default_fleet, running
-from programs import wait_for
+from dev_group import ROOT, TOKEN, DevGroup, default_fleet
+from programs import Programs, wait_for
 
 
 def save_all(group: DevGroup, browser: Browser, node: str, folder: pathlib.Path) -> None:
@@ -30,7 +30,7 @@ def save_all(group: DevGroup, browser: Browser, node: str, folder: pathlib.Path)
 
 
 def main() -> None:
-    with running() as programs:
+    with Programs.temporary() as programs:
         group, browser = default_fleet(programs), Browser(programs)
         try:
             browser.go(f"{group.url}/ui/")

@@ -22,7 +22,7 @@ from typing import Any
 
 from browser import XID_79
 from chromium import ENTER, Browser
-from dev_group import BIN, DevGroup, running
+from dev_group import BIN, DevGroup
 from joserfc import jwk, jwt
 from programs import LIMIT, PROGRAM, Programs, free_port, is_open, wait_for
 
@@ -160,7 +160,7 @@ def main() -> None:
     device = http.server.ThreadingHTTPServer(("127.0.0.1", 0), DeviceIssuer)
     threading.Thread(target=device.serve_forever, daemon=True).start()
     device_url = f"http://127.0.0.1:{device.server_port}"
-    with running() as programs:
+    with Programs.temporary() as programs:
         group = start(programs, device_url)
         command_line(group, device_url)
         print("sign-in with the CLI: ok", flush=True)

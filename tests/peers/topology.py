@@ -12,12 +12,11 @@ import pathlib
 import platform
 import subprocess
 import sys
-import tempfile
 
 sys.dont_write_bytecode = True  # Keep __pycache__ out of the source tree.
 
 from machine_tree import Tree
-from programs import LIMIT, PROGRAM, Programs, Replica, free_port, wait_for
+from programs import LIMIT, PROGRAM, Programs, Replica, free_port, kill, wait_for
 from scheduler_slurm import NETWORK, SETTINGS, Slurm, isolate, missing
 
 from cluster import ROOT, run
@@ -87,8 +86,7 @@ def discover(programs: Programs, unplugged: tuple[int, int] | None = None) -> st
     wait_for("ibsim", lambda: f"{socket}:ctl" in sockets.read_text(), (programs.folder / "ibsim.log").read_text)
     environment["LD_PRELOAD"] = str(libraries / "umad2sim/libumad2sim.so")
     listing = subprocess.check_output([INFINIBAND / "sbin/ibnetdiscover"], env=environment, cwd=programs.folder, text=True, timeout=LIMIT)
-    simulator.kill()
-    simulator.wait()
+    kill(simulator)
     return listing
 
 
@@ -178,8 +176,7 @@ def main() -> None:
     if not no_slurm:
         isolate()
         run("ip", "link", "set", "lo", "up")
-    with tempfile.TemporaryDirectory(prefix="navarch-topology-") as folder:
-        programs = Programs(pathlib.Path(folder))
+    with Programs.temporary("navarch-topology-") as programs:
         slurm = StaticSlurm(programs)
         try:
             group = Group(programs)
@@ -198,7 +195,6 @@ def main() -> None:
             raise
         finally:
             slurm.end()
-            programs.end()
 
 
 if __name__ == "__main__":
