@@ -1,10 +1,10 @@
 use std::time::{Duration, UNIX_EPOCH};
 
+use aws_credential_types::Credentials as AccessKey;
 use navarch_host::{Clock, Instant, guarded};
-use secrecy::SecretString;
 use tokio::sync::Mutex;
 
-use super::{chain::Chain, signature::AccessKey};
+use super::chain::Chain;
 use crate::ProviderError;
 
 /// How long a key without an expiry is cached, because credential files can change.
@@ -48,7 +48,7 @@ impl Credentials {
         let (now, before) = (self.clock.now(), last.take());
         let is_valid = |one: &Loaded| one.expires_at.is_some_and(|at| now + RETRY_DELAY < at);
         let loaded = match (result, before.filter(is_valid)) {
-            (Ok(credentials), _) => self.loaded(&credentials),
+            (Ok(key), _) => self.loaded(key),
             (Err(error), Some(valid)) => {
                 tracing::warn!(
                     %error,
@@ -64,15 +64,10 @@ impl Credentials {
         last.insert(loaded).key.clone()
     }
 
-    fn loaded(&self, credentials: &aws_credential_types::Credentials) -> Loaded {
+    fn loaded(&self, key: AccessKey) -> Loaded {
         let wall = UNIX_EPOCH + Duration::from_millis(self.clock.wall_ms());
-        let left = credentials.expiry().map(|at| at.duration_since(wall).unwrap_or_default());
+        let left = key.expiry().map(|at| at.duration_since(wall).unwrap_or_default());
         let kept = left.map_or(CACHE_TTL, |left| left.saturating_sub(REFRESH_MARGIN).max(left / 2));
-        let key = AccessKey {
-            id: credentials.access_key_id().to_owned(),
-            secret: credentials.secret_access_key().into(),
-            session: credentials.session_token().map(SecretString::from),
-        };
         let now = self.clock.now();
         Loaded {
             key: Ok(key),

@@ -114,7 +114,7 @@ impl Ec2 {
             service,
             at_ms: api.clock.wall_ms(),
         };
-        let headers = signed.headers(&key).map_err(|_| {
+        let headers = signed.headers(key).map_err(|_| {
             ProviderError::Unauthorized(
                 "the access key contains characters that are invalid in an HTTP header; check it \
                  for line breaks"

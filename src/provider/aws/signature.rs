@@ -1,24 +1,19 @@
-//! Signature Version 4. Source: "Create a signed AWS API request" in the IAM user guide.
+//! Signs and verifies requests with `aws-sigv4`.
 
-use std::fmt::Write as _;
+use std::time::{Duration, UNIX_EPOCH};
 
+use aws_credential_types::Credentials;
+use aws_sigv4::{
+    http_request::{SignableBody, SignableRequest, SigningSettings, sign},
+    sign::v4::SigningParams,
+};
+use aws_smithy_runtime_api::box_error::BoxError;
 use jiff::Timestamp;
-use navarch_host::hex;
 use reqwest::{
     Url,
-    header::{HeaderMap, HeaderName, HeaderValue, InvalidHeaderValue},
+    header::{HeaderMap, HeaderName, HeaderValue},
 };
-use ring::{digest, hmac};
 use secrecy::{ExposeSecret as _, SecretString};
-
-/// An AWS access key for signing requests.
-#[derive(Clone, Debug)]
-pub(super) struct AccessKey {
-    pub(super) id: String,
-    pub(super) secret: SecretString,
-    /// The session token, for temporary credentials.
-    pub(super) session: Option<SecretString>,
-}
 
 /// The request to sign: a POST of `body` to `url`.
 pub(super) struct Signed<'a> {
@@ -35,53 +30,28 @@ impl Signed<'_> {
     ///
     /// # Errors
     /// Fails if the key contains characters that are invalid in an HTTP header.
-    pub(super) fn headers(&self, key: &AccessKey) -> Result<HeaderMap, InvalidHeaderValue> {
-        let at = Timestamp::from_millisecond(i64::try_from(self.at_ms).unwrap_or(0));
-        let time = at.unwrap_or_default().strftime("%Y%m%dT%H%M%SZ").to_string();
-        let mut signed = vec![
-            ("content-type", self.content_type.to_owned()),
-            ("host", self.host()),
-            ("x-amz-date", time.clone()),
-        ];
-        if let Some(session) = &key.session {
-            signed.push(("x-amz-security-token", session.expose_secret().to_owned()));
-        }
-        let names = signed.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(";");
-        let mut request = format!("POST\n{}\n\n", self.url.path());
-        for (name, value) in &signed {
-            let _ = writeln!(request, "{name}:{value}");
-        }
-        let _ = write!(request, "\n{names}\n{}", hash(self.body));
-        let day = &time[..8];
-        let scope = format!("{day}/{}/{}/aws4_request", self.region, self.service);
-        let text = format!("AWS4-HMAC-SHA256\n{time}\n{scope}\n{}", hash(&request));
-        let mut signature = format!("AWS4{}", key.secret.expose_secret()).into_bytes();
-        for part in [day, self.region, self.service, "aws4_request", &text] {
-            let with = hmac::Key::new(hmac::HMAC_SHA256, &signature);
-            signature = hmac::sign(&with, part.as_bytes()).as_ref().to_vec();
-        }
-        let authorization = format!(
-            "AWS4-HMAC-SHA256 Credential={}/{scope}, SignedHeaders={names}, Signature={}",
-            key.id,
-            hex(&signature)
-        );
+    pub(super) fn headers(&self, key: Credentials) -> Result<HeaderMap, BoxError> {
+        let identity = key.into();
+        let parameters = SigningParams::builder()
+            .identity(&identity)
+            .region(self.region)
+            .name(self.service)
+            .time(UNIX_EPOCH + Duration::from_millis(self.at_ms))
+            .settings(SigningSettings::default())
+            .build()?;
+        let content_type = [("content-type", self.content_type)];
+        let body = SignableBody::Bytes(self.body.as_bytes());
+        let request =
+            SignableRequest::new("POST", self.url.as_str(), content_type.into_iter(), body)?;
+        let signature = sign(request, &parameters.into())?;
+        // The library's `apply_to_request_http1x` would panic on a line break in the key's ID.
         let mut headers = HeaderMap::new();
-        // The HTTP client sets the same `host` header itself.
-        let sent = signed.into_iter().filter(|(name, _)| *name != "host");
-        for (name, value) in sent.chain([("authorization", authorization)]) {
-            let mut value = HeaderValue::from_str(&value)?;
+        for (name, value) in content_type.into_iter().chain(signature.output().headers()) {
+            let mut value = HeaderValue::from_str(value)?;
             value.set_sensitive(name != "content-type");
-            headers.insert(HeaderName::from_static(name), value);
+            headers.insert(HeaderName::try_from(name)?, value);
         }
         Ok(headers)
-    }
-
-    fn host(&self) -> String {
-        let host = self.url.host_str().unwrap_or_default();
-        match self.url.port() {
-            Some(port) => format!("{host}:{port}"),
-            None => host.to_owned(),
-        }
     }
 }
 
@@ -103,7 +73,8 @@ pub fn signed_by(secret: &SecretString, headers: &HeaderMap, body: &str) -> bool
     let Ok(url) = Url::parse(&format!("http://{}/", text("host"))) else { return false };
     let session =
         headers.contains_key("x-amz-security-token").then(|| text("x-amz-security-token").into());
-    let key = AccessKey { id: id.unwrap_or_default().to_owned(), secret: secret.clone(), session };
+    let key =
+        Credentials::new(id.unwrap_or_default(), secret.expose_secret(), session, None, "request");
     let signed = Signed {
         url: &url,
         content_type: text("content-type"),
@@ -112,12 +83,8 @@ pub fn signed_by(secret: &SecretString, headers: &HeaderMap, body: &str) -> bool
         service: service.unwrap_or_default(),
         at_ms: at,
     };
-    let expected = signed.headers(&key).ok();
+    let expected = signed.headers(key).ok();
     expected.is_some_and(|headers| headers["authorization"].as_bytes() == authorization.as_bytes())
-}
-
-fn hash(text: &str) -> String {
-    hex(digest::digest(&digest::SHA256, text.as_bytes()).as_ref())
 }
 
 #[cfg(test)]
@@ -127,11 +94,8 @@ mod tests {
     /// The expected signature was computed with botocore 1.43.
     #[test]
     fn sigv4_signature_matches_botocore() {
-        let key = AccessKey {
-            id: "AKIDEXAMPLE".to_owned(),
-            secret: "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY".into(),
-            session: Some("SESSION".into()),
-        };
+        let secret = "wJalrXUtnFEMI/K7MDENG+bPxRfiCYEXAMPLEKEY";
+        let key = Credentials::new("AKIDEXAMPLE", secret, Some("SESSION".into()), None, "test");
         let url = Url::parse("https://ec2.us-east-1.amazonaws.com/").unwrap();
         let signed = Signed {
             url: &url,
@@ -141,7 +105,7 @@ mod tests {
             service: "ec2",
             at_ms: 1_440_938_160_000,
         };
-        let headers = signed.headers(&key).unwrap();
+        let headers = signed.headers(key).unwrap();
         assert_eq!(headers["x-amz-date"], "20150830T123600Z");
         let authorization = headers["authorization"].to_str().unwrap();
         assert_eq!(
@@ -150,5 +114,16 @@ mod tests {
              SignedHeaders=content-type;host;x-amz-date;x-amz-security-token, \
              Signature=b2318db865c09b5e85d37deac65d7ae79590ed4943d2aeaecf8061f394d9e061"
         );
+    }
+
+    #[test]
+    fn access_key_with_a_line_break_is_an_error() {
+        let url = &Url::parse("https://ec2.example/").unwrap();
+        let signed =
+            Signed { url, content_type: "", body: "", region: "r", service: "ec2", at_ms: 0 };
+        for (id, session) in [("A\n", "S"), ("A", "S\n")] {
+            let key = Credentials::new(id, "secret", Some(session.into()), None, "test");
+            assert!(signed.headers(key).is_err());
+        }
     }
 }
