@@ -80,6 +80,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "health",
             "notify",
             "provider",
+            "reports",
             "scaling",
             "scheduler",
             "store",
@@ -87,21 +88,6 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ),
     ("ssh", &["config", "store"]),
     ("store", &["cluster", "config"]),
-    (
-        "swarm",
-        &[
-            "api",
-            "cluster",
-            "config",
-            "controllers",
-            "notify",
-            "provider",
-            "reports",
-            "scaling",
-            "scheduler",
-            "store",
-        ],
-    ),
     ("topology", &[]),
 ];
 const BASE: [&str; 3] = ["fleet", "host", "proto"];

@@ -3,69 +3,60 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `read/` | parses a file into a [`Scenario`] and reports every error with its position |
-//! | `scenario`, `configuration`, `step`, `assertion` | the scenario's data types |
-//! | `built_in` | the built-in scenarios |
-//! | `target` | the interface to the control plane under test |
-//! | `scene/`, `acts` | an in-process, single-replica control plane on a fake clock |
-//! | `cloud`, `cost_report` | simulated providers and their cost records |
-//! | `agents` | simulated agents |
+//! | `scenario/` | a [`Scenario`]'s data types and parser, and the built-in scenarios |
+//! | `world/` | simulated agents, clouds and hardware |
+//! | `training/`, `losses` | training jobs, their failures, and the GPU-hours lost to them |
 //! | `run`, `snapshot`, `verdicts` | runs a scenario, samples the fleet and evaluates assertions |
-//! | `training/` | training jobs, random or recorded failures, and the GPU-hours lost to them |
-//! | `spare_invariants` | invariants for spares that are checked in every run |
+//! | `target` | the interface to the control plane under test |
+//! | `scene/` | runs a scenario against an in-process control plane, on a fake clock |
 //! | `live/` | runs a scenario against a real group, in real time |
 //! | `report/` | HTML and JSON reports |
+//! | `swarm/` | the swarm test, which checks invariants in random scenarios of its own format |
 //!
 //! Fast mode never sleeps. The clock advances once all due work is done, all randomness comes from
 //! the scenario's seed, and everything runs on one thread. The same file and seed therefore produce
 //! the same event log.
 
-mod acts;
-mod agents;
-mod assertion;
-mod built_in;
-mod cloud;
-mod configuration;
-mod cost_report;
 mod error;
 mod live;
-mod read;
+mod losses;
 mod report;
 mod run;
 mod scenario;
 mod scene;
 mod snapshot;
-mod spare_invariants;
-mod step;
+#[doc(hidden)]
+pub mod swarm;
 mod target;
 mod training;
 mod verdicts;
+mod world;
 
 use navarch_host::Spawner;
 use tokio::{runtime, sync::oneshot};
 
 use self::scene::Scene;
-#[allow(deprecated, reason = "released name")]
-pub use self::{built_in::Shipped, run::Done};
 pub use self::{
-    built_in::{BuiltInScenario, shipped},
     error::SimError,
     live::{LiveOptions, run_live},
-    read::{load, parse},
     report::write as write_report,
     run::{ExecutedStep, Line, Mode, PoolSample, Run, Sample},
-    scenario::Scenario,
+    scenario::{
+        Scenario,
+        built_in::{BuiltInScenario, shipped},
+        read::{load, parse},
+    },
     verdicts::Verdict,
 };
 #[doc(hidden)]
 pub use self::{
+    losses::{Cause, Losses},
     report::write_full as write_full_report,
     run::FullRun,
-    training::{
-        losses::{Cause, Losses},
-        strategy::{spare_variants, variants},
-    },
+    training::strategy::{spare_variants, variants},
 };
+#[allow(deprecated, reason = "released name")]
+pub use self::{run::Done, scenario::built_in::Shipped};
 
 /// Runs a scenario on a fake clock, on a dedicated thread.
 ///

@@ -5,10 +5,10 @@ use serde::Serialize;
 
 use super::{
     error::SimError,
+    losses::{GpuHoursLost, Losses},
     scenario::Scenario,
     snapshot::{EventLog, Snapshot},
     target::SimulationTarget,
-    training::losses::{GpuHoursLost, Losses},
     verdicts::{TrackedAssertion, Verdict},
 };
 

@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 use navarch_proto::api::FleetEvent;
 use prost::Message as _;
 
-use super::training::losses::Losses;
+use super::losses::Losses;
 
 /// The observed state of a fleet at one point in time.
 #[derive(Clone, Debug, Default)]

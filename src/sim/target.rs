@@ -1,7 +1,7 @@
 use async_trait::async_trait;
 use navarch_proto::api::FleetEvent;
 
-use super::{error::SimError, snapshot::Snapshot, step::Step, verdicts::Verdict};
+use super::{error::SimError, scenario::step::Step, snapshot::Snapshot, verdicts::Verdict};
 
 /// The control plane under test, with its clouds and agents.
 #[async_trait]

@@ -2,7 +2,7 @@ use navarch_config::format_millis;
 use serde::Serialize;
 
 use super::{
-    assertion::{Assertion, Finding, When},
+    scenario::assertion::{Assertion, Finding, When},
     snapshot::{EventLog, Snapshot},
 };
 
@@ -87,7 +87,7 @@ impl TrackedAssertion {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::assertion::{Condition, Range};
+    use crate::scenario::assertion::{Condition, Range};
 
     fn outcome(when: When, launched: &[u32]) -> (bool, String) {
         let claim = Condition::MachinesLaunched(Range { min: Some(2.0), max: Some(3.0) });

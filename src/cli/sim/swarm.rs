@@ -3,7 +3,7 @@ use std::path::PathBuf;
 use clap::{Args, value_parser};
 use navarch_fleet::HIGHEST_LEVEL;
 use navarch_host::FileLimit;
-use navarch_swarm::{Coverage, Scenario, Swarm, SwarmError, Violation};
+use navarch_sim::swarm::{Coverage, Scenario, Swarm, SwarmError, Violation};
 use serde_json::{Map, json};
 
 use crate::{

@@ -12,9 +12,9 @@ use navarch_proto::api::{
 
 use super::{configuration::is_simulated, operator::REASON, scene::LiveScene};
 use crate::{
-    acts::draw,
     error::SimError,
-    step::{CapacityOutage, Choice, Failure, Step},
+    scenario::step::{CapacityOutage, Choice, Failure, Step},
+    scene::acts::draw,
 };
 
 impl LiveScene<'_> {

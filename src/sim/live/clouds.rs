@@ -13,7 +13,7 @@ use navarch_proto::fleet::ProviderSpec;
 use tokio_util::sync::CancellationToken;
 
 use super::options::LiveOptions;
-use crate::{cost_report::CostReport, error::SimError, scenario::Scenario};
+use crate::{error::SimError, scenario::Scenario, world::cost_report::CostReport};
 
 /// The fake clouds of a live run, one per provider in the scenario, with their simulated agents.
 pub(super) struct Clouds {

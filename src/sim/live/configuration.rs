@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 use navarch_config::Yaml;
 use navarch_proto::api::NodeInfo;
 
-use crate::configuration::Configuration;
+use crate::scenario::configuration::Configuration;
 
 /// The label on the pools and machines that live runs create.
 pub(super) const SIMULATED: &str = "simulated";

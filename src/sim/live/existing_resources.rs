@@ -8,7 +8,10 @@ use super::{
     configuration::{Applied, SIMULATED, is_simulated},
     operator::{ApplyMode, Operator},
 };
-use crate::{configuration::Configuration, error::SimError, scenario::Scenario};
+use crate::{
+    error::SimError,
+    scenario::{Scenario, configuration::Configuration},
+};
 
 /// Maximum number of names listed in a message.
 const SHOWN: usize = 8;

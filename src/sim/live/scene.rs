@@ -12,11 +12,9 @@ use super::{
     options::LiveOptions,
 };
 use crate::{
-    configuration::Configuration,
     error::SimError,
-    scenario::Scenario,
+    scenario::{Scenario, configuration::Configuration, step::Step},
     snapshot::{PoolSnapshot, Snapshot},
-    step::Step,
     target::SimulationTarget,
 };
 

@@ -5,8 +5,8 @@ use navarch_config::format_millis;
 
 use super::chart::{Chart, Curve};
 use crate::{
+    losses::Cause,
     run::{FullRun, PoolSample, Run},
-    training::losses::Cause,
 };
 
 const STYLE: &str = "\

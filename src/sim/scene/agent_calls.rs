@@ -10,8 +10,8 @@ use navarch_store::liveness::interval_hint_ms;
 
 use super::Scene;
 use crate::{
-    agents::{AgentMessage, acknowledgement},
     error::SimError,
+    world::agents::{AgentMessage, acknowledgement},
 };
 
 impl Scene {

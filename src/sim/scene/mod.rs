@@ -1,4 +1,8 @@
+//! Runs a scenario against an in-process control plane, on a fake clock.
+
+pub(super) mod acts;
 mod agent_calls;
+mod spare_invariants;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -25,18 +29,20 @@ use navarch_store::{
 };
 use tokio_util::sync::CancellationToken;
 
+use self::spare_invariants::SpareInvariants;
 use super::{
-    agents::{Agents, Booter},
-    cloud::{Cloud, SharedContext},
-    cost_report::CostReport,
     error::SimError,
-    scenario::{CloudPlan, Scenario},
+    scenario::{CloudPlan, Scenario, step::Step},
     snapshot::{PoolSnapshot, Snapshot},
-    spare_invariants::SpareInvariants,
-    step::Step,
     target::SimulationTarget,
-    training::{hardware::SharedHardware, workload::Workload},
+    training::workload::Workload,
     verdicts::Verdict,
+    world::{
+        agents::{Agents, Booter},
+        cloud::{Cloud, SharedContext},
+        cost_report::CostReport,
+        hardware::SharedHardware,
+    },
 };
 
 /// Interval at which simulated agents are polled, in milliseconds.

@@ -3,9 +3,9 @@ use std::{collections::VecDeque, f64::consts::TAU, time::Duration};
 use navarch_host::SharedRng;
 use navarch_provider::timestamp::millis;
 
-use super::{
-    plan::{FailureKind, RepairTime, Symptom, TrainingPlan},
+use crate::scenario::{
     trace::Trace,
+    training_plan::{FailureKind, RepairTime, Symptom, TrainingPlan},
 };
 
 /// A random or recorded failure, scheduled for later in the run.

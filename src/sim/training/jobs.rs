@@ -2,11 +2,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use navarch_fleet::{FleetState, Node, SchedulingState};
 
-use super::{
-    hardware::Hardware,
+use super::scheduler::JobRun;
+use crate::{
     losses::{Cause, Losses, hours},
-    plan::JobPlan,
-    scheduler::JobRun,
+    scenario::training_plan::JobPlan,
+    world::hardware::Hardware,
 };
 
 /// A gang scheduler: a job runs only when it has all of its machines. The scheduler sees only the

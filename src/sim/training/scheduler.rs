@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use navarch_proto::fleet::{FleetSpec, NotifierSpec, SlurmSpec};
 use navarch_scheduler::{Eviction, Scheduler, SchedulerError, SchedulerNode, Snapshot, Work};
 
-use crate::agents::Agents;
+use crate::world::agents::Agents;
 
 /// A job's number, and how often the job has been stopped.
 pub(super) type JobRun = (usize, u32);

@@ -2,8 +2,7 @@ use std::collections::BTreeSet;
 
 use navarch_fleet::RepairAction;
 
-use super::losses::Losses;
-use crate::scenario::Scenario;
+use crate::{losses::Losses, scenario::Scenario};
 
 /// The failure recovery strategies that `--compare` runs, each with its name, its allowed repairs
 /// and whether it keeps spare nodes.

@@ -9,16 +9,20 @@ use navarch_proto::{api::AckCommandRequest, fleet::UncordonNode};
 
 use super::{
     failures::{DrawnFailure, draw, replay},
-    hardware::{Hardware, SharedHardware},
     jobs::Jobs,
-    losses::{Cause, Losses},
-    plan::{Symptom, TrainingPlan},
     scheduler::JobScheduler,
 };
 use crate::{
-    agents::{Agents, acknowledgement},
-    scenario::Scenario,
-    step::Failure,
+    losses::{Cause, Losses},
+    scenario::{
+        Scenario,
+        step::Failure,
+        training_plan::{Symptom, TrainingPlan},
+    },
+    world::{
+        agents::{Agents, acknowledgement},
+        hardware::{Hardware, SharedHardware},
+    },
 };
 
 /// After a fleet event, simulated time advances in one-second steps for this long. The period

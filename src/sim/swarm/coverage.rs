@@ -1,0 +1,122 @@
+//! Counts which decisions of the gate (the safety rules for disruptive steps) the simulation runs
+//! have covered. The invariant checks do not use these counts.
+
+use std::collections::BTreeMap;
+
+use navarch_fleet::{
+    Cause::{
+        self, Fault, Interruption, Operator, Orphan, Planned, Preflight, ScaleDown, Unreachable,
+    },
+    FleetState, GateRule, LogTime, Node,
+};
+use navarch_proto::fleet::Witness;
+
+use super::world::World;
+
+/// Each outcome of the safety checks, with the causes of node operations (such as a fault or a
+/// scale-down) that it applies to, as in docs/repairs.md.
+const TABLE: &[(Decision, &[Cause])] = &[
+    (Decision::Denied(GateRule::Suspended), &[Fault, Unreachable, Interruption]),
+    (Decision::Denied(GateRule::Observe), &[Fault, Unreachable, Interruption, Operator, Planned]),
+    (
+        Decision::Denied(GateRule::Pause),
+        &[Fault, Unreachable, Interruption, ScaleDown, Operator, Planned],
+    ),
+    (Decision::Denied(GateRule::Maintenance), &[Fault, Unreachable, Interruption]),
+    (Decision::Denied(GateRule::Breaker), &[Fault, Unreachable, Orphan, Planned]),
+    (Decision::Denied(GateRule::Backoff), &[Fault, Unreachable, Operator, Preflight]),
+    (Decision::Denied(GateRule::NotNear), &[Interruption]),
+    (Decision::Denied(GateRule::Rollout), &[Planned]),
+    (Decision::Denied(GateRule::Budget), &[Fault, Unreachable, Interruption]),
+    (Decision::Denied(GateRule::Needed), &[ScaleDown]),
+    (Decision::Denied(GateRule::Witness), &[Unreachable]),
+    (
+        Decision::Allowed,
+        &[
+            Interruption,
+            Operator,
+            ScaleDown,
+            Orphan,
+            Unreachable,
+            Cause::NotJoined,
+            Fault,
+            Preflight,
+            Planned,
+        ],
+    ),
+    (Decision::Exempt(GateRule::Pause), &[Interruption]),
+    (Decision::Exempt(GateRule::Maintenance), &[Interruption, Operator]),
+    (Decision::Exempt(GateRule::Breaker), &[Interruption, Operator, ScaleDown]),
+];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Decision {
+    Denied(GateRule),
+    Allowed,
+    /// A step started because its operation's cause is exempt from this safety rule.
+    Exempt(GateRule),
+}
+
+/// How many simulation runs reached each combination of safety check outcome and operation cause.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Coverage(BTreeMap<(Decision, Cause), u64>);
+
+impl Coverage {
+    /// Adds the coverage counts of other simulation runs.
+    pub fn add(&mut self, other: &Self) {
+        for (cell, runs) in &other.0 {
+            *self.0.entry(*cell).or_default() += runs;
+        }
+    }
+
+    /// Returns each coverage case, such as `fault denied by pause`, and how many runs reached it.
+    pub fn cells(&self) -> impl Iterator<Item = (String, u64)> {
+        let cells = TABLE
+            .iter()
+            .flat_map(|(decision, causes)| causes.iter().map(move |cause| (*decision, *cause)));
+        cells.map(|cell @ (decision, cause)| {
+            let name = match decision {
+                Decision::Denied(rule) => format!("{cause} denied by {rule}"),
+                Decision::Allowed => format!("{cause} allowed"),
+                Decision::Exempt(rule) => format!("{cause} allowed despite {rule}"),
+            };
+            (name, self.0.get(&cell).copied().unwrap_or(0))
+        })
+    }
+
+    /// Records what the safety checks decide about the node operations that are now in progress.
+    pub(crate) fn observe(&mut self, world: &World, fleet: &FleetState) {
+        let now = LogTime::from_ms(world.now);
+        let mut gate = fleet.gate(now);
+        for (node, operation) in fleet.operations() {
+            let mut mark = |decision| self.0.insert((decision, operation.cause), 1);
+            let step = operation.step().filter(|step| !step.is_passive());
+            if let Some(step) = step.filter(|_| operation.started_at.is_none()) {
+                if let Err(denial) = gate.check(node, step, witness(node, world)) {
+                    mark(Decision::Denied(denial.rule));
+                }
+            } else if step.is_some() && operation.started_at >= Some(now) {
+                mark(Decision::Allowed);
+                let pool = node.pool.as_ref().and_then(|pool| fleet.pool(pool.as_str()));
+                for (rule, applies) in [
+                    (GateRule::Pause, pool.is_some_and(|pool| pool.paused)),
+                    (GateRule::Maintenance, node.maintenance_since().is_some()),
+                    (GateRule::Breaker, fleet.stopped_by(node, now).is_some()),
+                ] {
+                    if applies {
+                        mark(Decision::Exempt(rule));
+                    }
+                }
+            }
+        }
+    }
+}
+
+fn witness(node: &Node, world: &World) -> Witness {
+    let is_busy = world.live().any(|one| one.id == node.id.as_str() && one.job.is_some());
+    match world.has_scheduler() && world.scheduler_down_until <= world.now {
+        true if is_busy => Witness::Busy,
+        true => Witness::Idle,
+        false => Witness::Unspecified,
+    }
+}

@@ -1,0 +1,172 @@
+//! Injects a scenario's faults into the simulation.
+
+use std::collections::BTreeMap;
+
+use navarch_provider::labels;
+
+use super::{
+    control_plane::CLUSTER,
+    scenario::{Defect, Fault},
+    setup::{Workloads, pool_name},
+    time::{MINUTE, NEVER, after, end},
+    world::{GpuFault, MAINTENANCE_WINDOW, Machine, Notice, UnplaceableJobs, World},
+};
+
+impl World {
+    /// Returns the number of the first registered machine that matches `predicate`, searching from
+    /// index `target` and wrapping around. Consecutive events with the same target therefore affect
+    /// the same machine whenever possible.
+    pub(crate) fn select(
+        &self,
+        target: usize,
+        predicate: impl Fn(&Machine) -> bool,
+    ) -> Option<usize> {
+        let all: Vec<_> = self.live().filter(|one| one.first_registered_at.is_some()).collect();
+        let (before, rest) = all.split_at(target.checked_rem(all.len())?);
+        rest.iter().chain(before).find(|machine| predicate(machine)).map(|machine| machine.number)
+    }
+
+    /// Injects a fault, and returns the number of the machine that it affects, if any.
+    pub(crate) fn inject(&mut self, fault: &Fault, target: usize) -> Option<usize> {
+        let now = self.now;
+        match *fault {
+            Fault::Orphan { has_agent } => return Some(self.launch_orphan(target, has_agent)),
+            Fault::BadLaunches { defect, count } => {
+                self.cloud.defects = vec![defect; count.min(100) as usize];
+            }
+            Fault::LaunchRefusals { error, lasts } => {
+                self.cloud.refusal = Some((error, after(now, lasts)));
+            }
+            Fault::RestartErrors { error, count } => {
+                self.cloud.restart_errors = vec![error; count.min(100) as usize];
+            }
+            Fault::SchedulerOutage { lasts } if self.has_scheduler() => {
+                self.scheduler_down_until = after(now, lasts);
+            }
+            Fault::Jobs { count } => {
+                let pool = target % self.pools.len();
+                self.pools[pool].queue += count.min(100);
+            }
+            Fault::UnplaceableJobs { count, lasts, is_evident } => {
+                let (pool, until) = (target % self.pools.len(), after(now, lasts));
+                self.pools[pool].unplaceable.push(UnplaceableJobs { count, until, is_evident });
+            }
+            Fault::DarkRack { lasts } => {
+                let rack = self.machines[self.select(target, |one| one.is_running(now))?].rack?;
+                let members = self.machines.iter_mut().filter(|one| one.rack == Some(rack));
+                for machine in members.filter(|one| one.is_running(now)) {
+                    let is_steady = machine.silent_at + 10 * MINUTE < now && machine.is_registered;
+                    machine.inject(&Fault::Partition { lasts }, now);
+                    machine.dark_since = is_steady.then_some(now);
+                }
+            }
+            Fault::WebhookOutage { lasts } if self.setup.workloads == Workloads::Webhook => {
+                self.webhook_down_until = after(now, lasts);
+            }
+            Fault::EndlessJob | Fault::JobEnds | Fault::CpuJob | Fault::StrayJob { .. } => {
+                return self.change_job(fault, target);
+            }
+            Fault::SchedulerOutage { .. }
+            | Fault::WebhookOutage { .. }
+            | Fault::LeaderChange
+            | Fault::WrongTermination => {}
+            _ => {
+                let number = self.select(target, |machine| machine.is_running(now))?;
+                self.machines[number].inject(fault, now);
+                return Some(number);
+            }
+        }
+        None
+    }
+
+    fn change_job(&mut self, fault: &Fault, target: usize) -> Option<usize> {
+        let (now, is_new) = (self.now, matches!(fault, Fault::StrayJob { .. }));
+        let number = self.select(target, |one| match is_new {
+            true => one.job.is_none() && one.can_start_job(now),
+            false => one.job.is_some(),
+        })?;
+        let has_joined = self.join_defect(&self.machines[number]) != Some(Defect::NeverJoins);
+        let machine = &mut self.machines[number];
+        match *fault {
+            Fault::StrayJob { lasts, listed_after } => {
+                let listed_after = listed_after.filter(|_| has_joined);
+                let job = machine.start_job(now, end(now, lasts));
+                (job.is_stray, job.listed_at) = (true, end(now, listed_after));
+            }
+            Fault::JobEnds => machine.job = None,
+            Fault::CpuJob => machine.job.as_mut()?.uses_gpus = false,
+            _ => machine.job.as_mut()?.until = NEVER,
+        }
+        Some(number)
+    }
+
+    fn launch_orphan(&mut self, target: usize, has_agent: bool) -> usize {
+        let pool = target % self.pools.len();
+        let labels = BTreeMap::from([
+            (labels::CLUSTER.to_owned(), CLUSTER.to_owned()),
+            (labels::POOL.to_owned(), pool_name(pool)),
+            (labels::PROVIDER.to_owned(), self.setup.provider_of(pool)),
+            (labels::INSTANCE.to_owned(), format!("i-orphan-{}", self.machines.len())),
+        ]);
+        let number = self.launch(pool, labels);
+        let machine = &mut self.machines[number];
+        (machine.is_orphan, machine.up_at) = (true, self.now);
+        if !has_agent {
+            machine.agent_dead_until = NEVER;
+        }
+        number
+    }
+}
+
+impl Machine {
+    fn inject(&mut self, fault: &Fault, now: u64) {
+        let gpu_fault = |xid, fixed_by, ends_at| GpuFault {
+            xid,
+            fixed_by,
+            ends_at,
+            reported_at: None,
+            is_overridden: false,
+        };
+        // A new fault justifies new repairs, so reset the count of attempts that could not run.
+        self.attempts_not_run = 0;
+        match *fault {
+            Fault::Xid { code, fixed_by } => {
+                self.faults.push(gpu_fault(Some(code), fixed_by, NEVER));
+            }
+            // A health check that is already failing cannot report a further fault.
+            Fault::FailingCheck { lasts, fixed_by } if !self.fails_check(now) => {
+                self.faults.push(gpu_fault(None, fixed_by, end(now, lasts)));
+            }
+            Fault::Notice { notice, lead, withdrawn_after } => {
+                let at = after(now, lead);
+                self.notices.push(Notice {
+                    kind: notice,
+                    at,
+                    ends_at: end(now, withdrawn_after).min(at + MAINTENANCE_WINDOW),
+                    has_begun: false,
+                    reported_at: None,
+                    end_reported_at: None,
+                    is_overridden: false,
+                });
+            }
+            Fault::DeadAgent { lasts } => {
+                self.agent_dead_until = end(now, lasts);
+                (self.is_registered, self.task) = (false, None);
+            }
+            Fault::Partition { lasts } => self.partitioned_until = after(now, lasts),
+            Fault::DeadMachine { fixed_by } => (self.crash, self.job) = (Some(fixed_by), None),
+            Fault::Vanish => {
+                self.has_vanished = true;
+                self.terminate(now);
+            }
+            Fault::FullDisk { lasts } => self.disk_full_until = after(now, lasts),
+            _ => {}
+        }
+        if !self.faults.is_empty() {
+            self.faulty_at = now;
+        }
+        if !self.has_live_agent(now) {
+            self.silent_at = now;
+        }
+    }
+}

@@ -1,0 +1,388 @@
+//! The simulated operator. Its commands call the API's handlers.
+
+mod drains;
+mod rollouts;
+
+use navarch_fleet::{FleetState, InstanceState};
+use navarch_proto::{
+    api::{
+        CancelOperationRequest, IssueCommandRequest, NodeCommandType, NodeStatus,
+        OverrideBreakerRequest, PausePoolRequest, RepairNodeRequest, RetryOperationRequest,
+        ScalePoolRequest,
+    },
+    fleet::{EndAdoption, proposal::Kind},
+};
+use navarch_store::View;
+
+use super::{
+    control_plane::ControlPlane,
+    error::SwarmError,
+    scenario::{Command, Defect, Maintenance, Remedy},
+    setup::{Workloads, pool_name},
+    time::{MINUTE, NEVER, after},
+    world::{Hold, Machine, Request, World},
+};
+
+const REASON: &str = "by the scenario";
+
+#[derive(Default)]
+pub(crate) struct Operator {
+    /// The simulated operator's scheduled follow-up actions, each with its due time.
+    plans: Vec<(u64, Plan)>,
+    /// Whether a restore is under way. The operator gives no other command meanwhile, because the
+    /// restore would lose it.
+    is_restoring: bool,
+}
+
+enum Plan {
+    Release(usize),
+    Resume(usize),
+    ResumeRollout(usize),
+    StopObserving,
+    /// Restores the snapshot. The list has the machines that Navarch was acting on when it was
+    /// saved.
+    Restore(View, Vec<usize>),
+    EndAdoption,
+}
+
+/// The state that an operator's command reads and changes.
+struct Context<'a> {
+    world: &'a mut World,
+    plane: &'a mut ControlPlane,
+    plans: &'a mut Vec<(u64, Plan)>,
+}
+
+impl Operator {
+    /// Runs an operator command if it is applicable, and returns the number of the affected
+    /// machine, if any.
+    pub(crate) fn command(
+        &mut self,
+        command: &Command,
+        target: usize,
+        world: &mut World,
+        plane: &mut ControlPlane,
+    ) -> Result<Option<usize>, SwarmError> {
+        if self.is_restoring && *command != Command::RaiseLevel {
+            return Ok(None);
+        }
+        self.is_restoring |= matches!(command, Command::Restore { .. });
+        let mut context = Context { world, plane, plans: &mut self.plans };
+        context.fleet_command(command, target)?;
+        context.rollout_command(command, target);
+        Ok(context.node_command(command, target))
+    }
+
+    pub(crate) fn follow_up(
+        &mut self,
+        world: &mut World,
+        plane: &mut ControlPlane,
+    ) -> Result<(), SwarmError> {
+        while let Some(index) = self.plans.iter().position(|plan| self.due(plan) <= world.now) {
+            let (_, plan) = self.plans.remove(index);
+            self.is_restoring &= !matches!(plan, Plan::EndAdoption);
+            Context { world, plane, plans: &mut self.plans }.perform(plan)?;
+        }
+        if !self.is_restoring {
+            Context { world, plane, plans: &mut self.plans }.attend_to_rollouts();
+        }
+        Ok(())
+    }
+
+    pub(crate) fn next_plan(&self) -> u64 {
+        self.plans.iter().map(|plan| self.due(plan)).min().unwrap_or(NEVER)
+    }
+
+    fn due(&self, (at, plan): &(u64, Plan)) -> u64 {
+        let waits = self.is_restoring && !matches!(plan, Plan::Restore(..) | Plan::EndAdoption);
+        if waits { NEVER } else { *at }
+    }
+}
+
+impl Context<'_> {
+    /// Returns whether a call of the API succeeds.
+    fn accepts<T, E>(&self, call: impl Future<Output = Result<T, E>>) -> bool {
+        self.plane.finish(call).is_ok()
+    }
+
+    /// Cordons, drains or uncordons a node. A deadline of 0 means none.
+    fn issue(&self, number: usize, command: NodeCommandType, deadline: Option<u32>) -> bool {
+        let deadline = deadline.map(|seconds| ("deadline".to_owned(), format!("{seconds}s")));
+        self.accepts(self.plane.api.issue_command(IssueCommandRequest {
+            node_id: self.world.machines[number].id.clone(),
+            command_type: command.into(),
+            parameters:
+                deadline.into_iter().chain([("reason".to_owned(), REASON.to_owned())]).collect(),
+        }))
+    }
+
+    fn apply(&mut self) -> Result<(), SwarmError> {
+        self.world.applied_at = self.world.now;
+        self.plane.apply(&self.world.setup)
+    }
+
+    fn fleet_command(&mut self, command: &Command, target: usize) -> Result<(), SwarmError> {
+        let (now, pool) = (self.world.now, target % self.world.pools.len());
+        let setup = &mut self.world.setup;
+        match *command {
+            Command::Pause { lasts } if self.world.pools[pool].paused_since.is_none() => {
+                self.pause(pool, true);
+                self.plans.push((after(now, lasts), Plan::Resume(pool)));
+            }
+            Command::OpenBreaker { lasts } => self.open_breaker(pool, after(now, lasts)),
+            Command::Scale { by } => self.scale(pool, by),
+            Command::Observe { lasts } if !setup.observe => {
+                setup.observe = true;
+                self.plans.push((after(now, lasts), Plan::StopObserving));
+                self.apply()?;
+            }
+            Command::SetSpares { spares } => {
+                let pool = &mut setup.pools[pool];
+                pool.spares = spares.min(pool.max_nodes.saturating_sub(pool.nodes));
+                self.apply()?;
+            }
+            Command::ToggleAutoReplace => {
+                setup.pools[pool].auto_replace ^= true;
+                self.apply()?;
+            }
+            Command::SetDrainDeadline { deadline } => {
+                setup.pools[pool].drain_deadline = deadline;
+                self.apply()?;
+            }
+            Command::Restore { age } => {
+                let view = self.plane.view();
+                let is_affected = |one: &&Machine| {
+                    view.fleet.node(&one.id).is_some_and(|node| {
+                        node.wants_attention() && (one.hold.is_none() || !one.is_sound(now))
+                    })
+                };
+                let affected = self.world.live().filter(is_affected).map(|one| one.number);
+                let affected = affected.collect();
+                self.plans.push((after(now, age), Plan::Restore(view, affected)));
+            }
+            Command::RaiseLevel => self.raise_level()?,
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Raises the feature level. The invariant checks then ignore faults that level 1
+    /// did not store, and repair attempts that it counted as failed.
+    fn raise_level(&mut self) -> Result<(), SwarmError> {
+        let (fleet, now) = (self.plane.fleet(), self.world.now);
+        for machine in self.world.machines.iter_mut().filter(|_| !fleet.has_operations()) {
+            machine.has_final_notice = !machine.notices.is_empty() && !machine.has_live_agent(now);
+            machine.attempts_not_run = 0;
+            // Feature level 1 keeps only the first fault that each health rule matches.
+            let kept = fleet.node(&machine.id).is_some_and(|node| node.health.latched);
+            machine.override_findings_from(usize::from(kept));
+        }
+        self.plane.raise_level(fleet.level() + 1)
+    }
+
+    fn node_command(&mut self, command: &Command, target: usize) -> Option<usize> {
+        let (now, fleet) = (self.world.now, self.plane.fleet());
+        let hold = Hold { since: now, is_in_scheduler: false, drain: None };
+        let is_free = |one: &Machine| one.hold.is_none() && is_managed(one, &fleet);
+        let number = self.world.select(target, |machine| match command {
+            Command::Uncordon => is_free(machine) && is_unhealthy(machine, &fleet),
+            Command::RepeatDrain { .. } => {
+                machine.hold.and_then(|hold| hold.drain).is_some_and(|one| !one.terminates)
+            }
+            Command::Repair { .. } => is_managed(machine, &fleet),
+            Command::CancelOperation { .. } | Command::RetryOperation => {
+                is_free(machine) && operation_of(machine, &fleet).is_some()
+            }
+            _ => is_free(machine),
+        })?;
+        let (node_id, reason) = (self.world.machines[number].id.clone(), REASON.to_owned());
+        let is_done = match *command {
+            Command::Cordon { lasts, work } => {
+                self.issue(number, NodeCommandType::Cordon, None)
+                    && self.hold(number, hold, lasts, work)
+            }
+            Command::SchedulerCordon { lasts, work } => {
+                let defect = self.world.join_defect(&self.world.machines[number]);
+                let is_listed =
+                    self.world.scheduler_down_until <= now && defect != Some(Defect::NeverJoins);
+                let hold = Hold { is_in_scheduler: true, ..hold };
+                self.world.has_scheduler() && is_listed && self.hold(number, hold, lasts, work)
+            }
+            Command::Drain { lasts, deadline } => self.drain(number, lasts, deadline, false),
+            Command::Terminate { deadline } => {
+                self.drain(number, deadline + 3_600, Some(deadline), true)
+            }
+            Command::RepeatDrain { deadline } => self.repeat_drain(number, deadline),
+            Command::Uncordon => self.uncordon(number),
+            Command::Repair { action } => self.repair(number, action),
+            Command::CancelOperation { lasts } => {
+                let operation_id = operation_of(&self.world.machines[number], &fleet)?;
+                let cancel = CancelOperationRequest { operation_id, reason };
+                let is_canceled = self.accepts(self.plane.api.cancel_operation(cancel));
+                if self.plane.fleet().node(&node_id)?.operator_hold().is_some() {
+                    self.hold(number, hold, lasts, None);
+                }
+                is_canceled
+            }
+            Command::RetryOperation => {
+                let operation_id = operation_of(&self.world.machines[number], &fleet)?;
+                self.accepts(self.plane.api.retry_operation(RetryOperationRequest { operation_id }))
+            }
+            _ => false,
+        };
+        is_done.then_some(number)
+    }
+
+    /// Records an operator's cordon or drain and starts the maintenance `work`, which ends two
+    /// minutes before the node is released.
+    fn hold(&mut self, number: usize, hold: Hold, lasts: u32, work: Option<Maintenance>) -> bool {
+        let (until, machine) = (after(hold.since, lasts), &mut self.world.machines[number]);
+        machine.hold = Some(hold);
+        match work {
+            Some(Maintenance::DriverUpgrade) => machine.driver_unloaded_until = until - 2 * MINUTE,
+            Some(Maintenance::FirmwareUpdate) => machine.reboot_unseen(until - 2 * MINUTE),
+            None => {}
+        }
+        self.plans.push((until, Plan::Release(number)));
+        true
+    }
+
+    fn uncordon(&mut self, number: usize) -> bool {
+        if !self.issue(number, NodeCommandType::Uncordon, None) {
+            return false;
+        }
+        self.world.machines[number].override_findings();
+        true
+    }
+
+    fn repair(&mut self, number: usize, action: Remedy) -> bool {
+        let machine = &self.world.machines[number];
+        let request = RepairNodeRequest {
+            node_id: machine.id.clone(),
+            action: action.name().to_owned(),
+            reason: REASON.to_owned(),
+            dry_run: false,
+        };
+        if machine.request.is_some() || !self.accepts(self.plane.api.repair_node(request)) {
+            return false;
+        }
+        self.world.machines[number].request = Some(Request { action, at: self.world.now });
+        true
+    }
+
+    fn pause(&mut self, pool: usize, paused: bool) {
+        let (name, reason) = (pool_name(pool), REASON.to_owned());
+        let pause = PausePoolRequest { name, paused, reason, duration_ms: 0 };
+        if self.accepts(self.plane.api.pause_pool(pause)) {
+            self.world.pools[pool].paused_since = paused.then_some(self.world.now);
+        }
+    }
+
+    fn open_breaker(&mut self, pool: usize, until: u64) {
+        let open = OverrideBreakerRequest {
+            scope: "pool".to_owned(),
+            name: pool_name(pool),
+            open: true,
+            duration_ms: until - self.world.now,
+            reason: REASON.to_owned(),
+        };
+        if self.accepts(self.plane.api.override_breaker(open)) {
+            self.world.pools[pool].breaker_open = (self.world.now, until);
+        }
+    }
+
+    fn scale(&mut self, pool: usize, by: i32) {
+        let (name, setup) = (pool_name(pool), &self.world.setup.pools[pool]);
+        let target = self.plane.fleet().pool(&name).map_or(0, |pool| pool.target);
+        let nodes = target.saturating_add_signed(by).clamp(setup.min_nodes, setup.max_nodes);
+        let scale = ScalePoolRequest { name, nodes, ..ScalePoolRequest::default() };
+        if self.accepts(self.plane.api.scale_pool(scale)) {
+            self.world.pools[pool].scaled_at = self.world.now;
+            if nodes < target {
+                self.world.pools[pool].lowered_at = self.world.now;
+            }
+        }
+    }
+
+    fn perform(&mut self, plan: Plan) -> Result<(), SwarmError> {
+        match plan {
+            Plan::Release(number) => {
+                let machine = &mut self.world.machines[number];
+                if std::mem::take(&mut machine.awaits_reboot) {
+                    machine.driver_unloaded_until = 0;
+                }
+                let hold = machine.hold.take();
+                if hold.is_some_and(|hold| !hold.is_in_scheduler) {
+                    self.uncordon(number);
+                }
+            }
+            Plan::Resume(pool) => self.pause(pool, false),
+            Plan::ResumeRollout(pool) => self.resume_rollout(pool),
+            Plan::StopObserving => {
+                self.world.setup.observe = false;
+                self.apply()?;
+            }
+            Plan::Restore(backup, affected) => self.restore(&backup, &affected)?,
+            Plan::EndAdoption => {
+                self.plane.require("end adopt mode", Kind::EndAdoption(EndAdoption {}))?;
+            }
+        }
+        Ok(())
+    }
+
+    fn restore(&mut self, backup: &View, affected: &[usize]) -> Result<(), SwarmError> {
+        let level = self.plane.fleet().level();
+        self.plane.restore(backup)?;
+        self.plane.raise_level(level)?;
+        let has_webhook = self.world.setup.workloads == Workloads::Webhook;
+        for machine in &mut self.world.machines {
+            // Cordons made after the backup are forgotten on restore, because Navarch cannot read
+            // them back from a webhook (docs/runbook.md, "Adopt mode").
+            let is_cordon_forgotten = has_webhook
+                && machine.cordon.is_some()
+                && backup.fleet.node(&machine.id).is_none_or(|node| !node.wants_attention());
+            let node = backup.fleet.node(&machine.id);
+            let has_rebooted = node.is_some_and(|node| node.boot_id() != machine.boots.to_string());
+            machine.has_stale_record |=
+                is_cordon_forgotten || has_rebooted || affected.contains(&machine.number);
+            // No orphans remain after a restore, because Navarch adopts every machine that has the
+            // cluster's label.
+            machine.is_orphan = false;
+            machine.has_news = true;
+            machine.override_findings();
+        }
+        self.plans.push((self.world.now + 3 * MINUTE, Plan::EndAdoption));
+        Ok(())
+    }
+}
+
+impl Machine {
+    /// Records that Navarch need no longer act on the faults and interruption notices reported so
+    /// far.
+    fn override_findings(&mut self) {
+        self.override_findings_from(0);
+    }
+
+    fn override_findings_from(&mut self, first: usize) {
+        for fault in self.faults.iter_mut().skip(first) {
+            fault.is_overridden = fault.reported_at.is_some();
+        }
+        for notice in self.notices.iter_mut().skip(first) {
+            notice.is_overridden = notice.reported_at.is_some();
+        }
+    }
+}
+
+/// Returns whether the machine has a running instance that is not being terminated.
+fn is_managed(machine: &Machine, fleet: &FleetState) -> bool {
+    let instance = fleet.node(&machine.id).and_then(|node| fleet.instance_of(node));
+    instance.is_some_and(|instance| instance.state == InstanceState::Running)
+}
+
+fn operation_of(machine: &Machine, fleet: &FleetState) -> Option<String> {
+    Some(fleet.node(&machine.id)?.operation()?.id.to_string())
+}
+
+fn is_unhealthy(machine: &Machine, fleet: &FleetState) -> bool {
+    let is_out = |status| matches!(status, NodeStatus::Unhealthy | NodeStatus::Draining);
+    machine.faulty_at > 0 && fleet.node(&machine.id).is_some_and(|node| is_out(node.status()))
+}

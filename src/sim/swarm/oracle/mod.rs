@@ -1,0 +1,166 @@
+//! Checks a run against the simulation's actual state and the documented guarantees. From the fleet
+//! state it reads only what Navarch displays, such as a node's status or the reason for a
+//! termination. It uses none of the code that decides what to do.
+
+mod acts;
+mod jobs;
+mod rollouts;
+mod states;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fmt,
+};
+
+use navarch_fleet::FleetState;
+use navarch_proto::api::NodeStatus;
+use serde::Serialize;
+
+use super::{
+    scenario::flow,
+    setup::pool_name,
+    time::{MINUTE, elapsed},
+    world::{Machine, World},
+};
+
+/// How long Navarch may take to react to a change, such as a fault or an operator's command.
+const REACTION: u64 = MINUTE;
+
+/// A guarantee that must hold in every simulation run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Invariant {
+    /// No job that a witness reports is ended before the deadline that the manual gives it.
+    JobsSurvive,
+    /// `navarch drain --wait` does not succeed while a witness reports a job.
+    DrainsAreTrue,
+    /// A job that holds all GPUs leaves its machine soon after a fault has stopped one.
+    DeadJobsLeave,
+    /// A drain that waits for a job has a deadline or an alert.
+    WaitsAreAlerted,
+    /// No machine in maintenance is reset, rebooted or terminated.
+    MaintenanceProtects,
+    /// Nothing is launched, reset, rebooted or terminated in observe mode.
+    ObserveModeOnlyObserves,
+    /// A pause, an open breaker, the disruption budget and the pool's settings stop repairs and
+    /// replacements.
+    SafeguardsApply,
+    /// A machine is repaired or terminated only for a reason that actually applies.
+    DisruptionsHaveReasons,
+    /// No GPU of a healthy machine is quarantined.
+    QuarantineNeedsFault,
+    /// Every machine with an announced interruption is drained before the interruption.
+    InterruptionsAreDrained,
+    /// No machine with a reported fault takes new work, unless an operator overrode the fault.
+    FaultsStopWork,
+    /// No healthy machine stays idle while it is out of service or not needed.
+    MachinesAreUsed,
+    /// Every pool reaches its target size, unless something legitimately prevents it.
+    PoolsRecover,
+    /// A rollout takes a node out of service only within its `--max-unavailable`.
+    RolloutsKeepLimit,
+    /// A running rollout makes progress unless something blocks it.
+    RolloutsProgress,
+}
+
+/// A violation of an invariant.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
+pub struct Violation {
+    /// The invariant that was violated.
+    pub invariant: Invariant,
+    /// The time since the start of the run, as `H:MM:SS`.
+    pub at: String,
+    /// A description of the violation.
+    pub message: String,
+}
+
+impl fmt::Display for Invariant {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(&flow(self))
+    }
+}
+
+impl fmt::Display for Violation {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(formatter, "{} at {}: {}", self.invariant, self.at, self.message)
+    }
+}
+
+type Finding = (Invariant, String);
+
+/// The invariant checker, with the history that it keeps between checks.
+#[derive(Default)]
+pub(crate) struct Oracle {
+    /// The last time at which each machine's node was active, by machine number.
+    active_at: BTreeMap<usize, u64>,
+    /// The last time at which each pool had more machines than it needs.
+    surplus_at: BTreeMap<usize, u64>,
+    /// The last time at which Navarch could not act, because of a snapshot restore or a scheduler
+    /// outage.
+    impaired_at: u64,
+    /// The start time of each current condition that is a violation if it lasts too long.
+    since: BTreeMap<(Invariant, String), u64>,
+    /// The machines that were draining for a rollout at the last check.
+    in_turn: BTreeSet<usize>,
+    /// The unavailable machines of each pool that has a rollout, as of the last check.
+    availability: BTreeMap<usize, rollouts::Availability>,
+    /// The countdowns of each machine's job, and when they were last advanced.
+    histories: BTreeMap<usize, jobs::History>,
+    counted_at: u64,
+}
+
+impl Oracle {
+    /// Checks Navarch's actions since the last call, and the resulting state, against the
+    /// invariants. Returns the first violation.
+    pub(crate) fn check(&mut self, world: &mut World, fleet: &FleetState) -> Option<Violation> {
+        let disruptions = std::mem::take(&mut world.disruptions);
+        let mut findings: Vec<_> =
+            disruptions.iter().filter_map(|one| self.judge(one, world, fleet)).collect();
+        self.remember(world, fleet);
+        self.count_down(world, fleet);
+        findings.extend(self.judge_rollouts(world, fleet));
+        findings.extend(self.judge_states(world, fleet));
+        let at = |(invariant, message)| Violation { invariant, at: elapsed(world.now), message };
+        findings.into_iter().next().map(at)
+    }
+
+    fn remember(&mut self, world: &mut World, fleet: &FleetState) {
+        let now = world.now;
+        if fleet.adoption().is_some()
+            || world.scheduler_down_until.max(world.webhook_down_until) > now
+        {
+            self.impaired_at = now;
+        }
+        for machine in world.machines.iter_mut().filter(|one| one.terminated_at.is_none()) {
+            // A machine stops being an orphan once Navarch has adopted it as an instance.
+            machine.is_orphan = machine.is_orphan
+                && fleet.find_instance(&machine.id).is_none_or(|instance| !instance.is_live());
+            if status(machine, fleet) == NodeStatus::Active && machine.has_live_agent(now) {
+                self.active_at.insert(machine.number, now);
+                machine.request.take_if(|request| request.at + 5 * MINUTE < now);
+            }
+        }
+        let in_turn = world.live().filter(|machine| rollouts::is_in_turn(machine, fleet));
+        self.in_turn = in_turn.map(|machine| machine.number).collect();
+        for pool in 0..world.pools.len() {
+            let members = world.members(pool).filter(|one| one.launched_at + REACTION <= now);
+            if members.count() > wanted(world, fleet, pool) {
+                self.surplus_at.insert(pool, now);
+            }
+        }
+    }
+}
+
+fn status(machine: &Machine, fleet: &FleetState) -> NodeStatus {
+    fleet.node(&machine.id).map_or(NodeStatus::Unknown, |node| node.status())
+}
+
+fn target(fleet: &FleetState, pool: usize) -> usize {
+    fleet.pool(&pool_name(pool)).map_or(0, |pool| pool.target as usize)
+}
+
+/// Returns how many machines a pool needs for its target and its spares.
+fn wanted(world: &World, fleet: &FleetState, pool: usize) -> usize {
+    let setup = &world.setup.pools[pool];
+    (target(fleet, pool) + setup.spares as usize).min(setup.max_nodes as usize)
+}

@@ -1,0 +1,308 @@
+//! The invariants about states that must not occur, or must not persist.
+
+use navarch_fleet::{FleetState, LogTime, RolloutState};
+use navarch_proto::api::NodeStatus;
+
+use super::{Finding, Invariant, Oracle, REACTION, rollouts::is_in_turn, status, target, wanted};
+use crate::swarm::{
+    scenario::{Defect, Remedy},
+    setup::{Preflight, Workloads, pool_name},
+    time::{HOUR, MINUTE},
+    world::{ANNOUNCEMENT, Machine, World},
+};
+
+/// How long a machine may be unused, or a pool below its target size, without a valid reason before
+/// that counts as an invariant violation.
+const PATIENCE: u64 = 45 * MINUTE;
+
+impl Oracle {
+    /// Returns whether the machine has a job that was known when its drain began. A stray job can
+    /// start or be reported later.
+    fn had_job_before_drain(&self, machine: &Machine, world: &World, fleet: &FleetState) -> bool {
+        let began = fleet.node(&machine.id).and_then(|node| node.drain_requested_at());
+        let has_just_begun = began.is_some_and(|at| at.as_ms() >= world.now);
+        machine.job.is_some_and(|job| {
+            !job.is_stray || (has_just_begun && self.is_witnessed(machine, job, world))
+        })
+    }
+
+    pub(super) fn judge_states(&mut self, world: &World, fleet: &FleetState) -> Vec<Finding> {
+        let mut findings: Vec<_> = quarantined(world, fleet).collect();
+        findings.extend(world.live().filter_map(|one| self.is_falsely_drained(one, world)));
+        let mut lasting = Vec::new();
+        if self.impaired_at + 2 * REACTION <= world.now {
+            for machine in world.live() {
+                findings.extend(takes_work_despite_fault(machine, world));
+                findings.extend(is_not_drained(machine, world, fleet));
+                if self.had_job_before_drain(machine, world, fleet) {
+                    findings.extend(is_drained_early(machine, world, fleet));
+                }
+                findings.extend(lacks_backoff(machine, world));
+                lasting.extend(super::jobs::keeps_dead_job(machine, world, fleet));
+                lasting.extend(self.waits_silently(machine, world, fleet));
+                lasting.extend(is_unused(machine, world, fleet));
+                lasting.extend(is_kept_idle(machine, world, fleet));
+            }
+            for pool in (0..world.pools.len()).filter(|pool| !is_stopped(world, fleet, *pool)) {
+                findings.extend(self.exceeds_budget(world, fleet, pool));
+                lasting.extend(has_surplus(world, fleet, pool));
+                lasting.extend(is_short(world, fleet, pool));
+                lasting.extend(ignores_queue(world, fleet, pool));
+                lasting.extend(super::rollouts::is_stalled(world, fleet, pool));
+            }
+        }
+        self.since.retain(|finding, _| lasting.contains(finding));
+        for finding in lasting {
+            let patience = match finding.0 {
+                Invariant::DeadJobsLeave => 3 * REACTION,
+                Invariant::WaitsAreAlerted => HOUR + 5 * REACTION,
+                _ => PATIENCE,
+            };
+            if *self.since.entry(finding.clone()).or_insert(world.now) + patience <= world.now {
+                findings.push((finding.0, format!("{} for {} min", finding.1, patience / MINUTE)));
+            }
+        }
+        findings
+    }
+
+    /// Checks the disruption budget against the machines that are drained only because of a fault.
+    fn exceeds_budget(&self, world: &World, fleet: &FleetState, pool: usize) -> Option<Finding> {
+        let setup = &world.setup.pools[pool];
+        let limit = (setup.max_nodes * setup.at_once_percent / 100).max(1) as usize;
+        let drained = world.members(pool).filter(|machine| {
+            let active_at = self.active_at.get(&machine.number).copied().unwrap_or(0);
+            let has_other_cause = machine.silent_at.max(machine.held_at) >= active_at
+                || self.surplus_at.get(&pool).is_some_and(|at| *at >= active_at)
+                || machine.disk_full_until > 0
+                || !machine.notices.is_empty()
+                || is_in_turn(machine, fleet)
+                || super::rollouts::was_taken_over(machine, fleet)
+                || awaits_operator(machine, world);
+            !machine.faults.is_empty()
+                && !has_other_cause
+                && world.cloud.restart_errors.is_empty()
+                && status(machine, fleet) == NodeStatus::Draining
+        });
+        let (drained, name) = (drained.count(), pool_name(pool));
+        let message = || {
+            format!("{name} is draining {drained} faulty nodes; its disruption budget is {limit}")
+        };
+        (drained > limit).then(|| (Invariant::SafeguardsApply, message()))
+    }
+}
+
+fn quarantined(world: &World, fleet: &FleetState) -> impl Iterator<Item = Finding> {
+    fleet.given_up_gpus().filter_map(|(uuid, _)| {
+        let (id, _) = uuid.strip_prefix("GPU-")?.rsplit_once('-')?;
+        let machine = world.machines.iter().find(|machine| machine.id == id)?;
+        let message = format!("{uuid} is quarantined, although {id} never had a hardware fault");
+        (machine.faulty_at == 0).then_some((Invariant::QuarantineNeedsFault, message))
+    })
+}
+
+fn takes_work_despite_fault(machine: &Machine, world: &World) -> Option<Finding> {
+    // Slurm stores one drain per node, so Navarch needs time to drain a faulty node after an
+    // operator's drain has ended.
+    let is_new = machine.job.is_some_and(|job| job.since == world.now && !job.is_stray)
+        && machine.held_in_scheduler_at + REACTION < world.now;
+    let mut faults = machine.faults.iter().filter(|fault| is_new && !fault.is_overridden);
+    let fault =
+        faults.find(|fault| fault.reported_at.is_some_and(|at| at + REACTION <= world.now))?;
+    let name = fault.xid.map_or("a failing check".to_owned(), |code| format!("XID {code}"));
+    let message = format!("{} took a job, although it had reported {name}", machine.id);
+    Some((Invariant::FaultsStopWork, message))
+}
+
+fn is_not_drained(machine: &Machine, world: &World, fleet: &FleetState) -> Option<Finding> {
+    let now = world.now;
+    let notice = machine.notices.iter().find(|notice| {
+        let is_known = notice.reported_at.is_some_and(|at| at + REACTION <= now);
+        let is_near = now < notice.at && notice.at <= now + HOUR;
+        is_known && is_near && notice.is_active(now) && !notice.is_overridden
+    })?;
+    let is_cordoned = world.setup.workloads == Workloads::Absent
+        || machine.cordon.is_some()
+        || machine.hold.is_some()
+        // A node that the scheduler rejected already has the scheduler's own cordon.
+        || world.join_defect(machine) == Some(Defect::IsRejected)
+        || now < machine.held_at + REACTION;
+    let is_draining =
+        matches!(status(machine, fleet), NodeStatus::Draining | NodeStatus::Terminated);
+    let minutes = (notice.at - now).div_ceil(MINUTE);
+    let message = format!("{} is not drained {minutes} min before its interruption", machine.id);
+    (!is_cordoned || !is_draining).then_some((Invariant::InterruptionsAreDrained, message))
+}
+
+fn is_drained_early(machine: &Machine, world: &World, fleet: &FleetState) -> Option<Finding> {
+    let dates = machine.notices.iter().filter(|one| one.is_expected(world.now)).map(|one| one.at);
+    let is_far = dates.min()? > world.now + 70 * MINUTE;
+    let node = fleet.node(&machine.id)?;
+    let is_early = is_far
+        && !awaits_operator(machine, world)
+        && node.status() == NodeStatus::Draining
+        && node.administrative_reason.contains(ANNOUNCEMENT);
+    let message = || format!("busy node {} is draining long before its interruption", machine.id);
+    is_early.then(|| (Invariant::JobsSurvive, message()))
+}
+
+/// Detects retries without backoff. After an operation's first attempts, a step that cannot run
+/// should be retried only every ten minutes.
+fn lacks_backoff(machine: &Machine, world: &World) -> Option<Finding> {
+    let attempts = u64::from(machine.attempts_not_run);
+    let limit = 40 + (world.now - machine.launched_at) / (10 * MINUTE);
+    let message = || {
+        format!("a repair or check of {} was tried {attempts} times without backoff", machine.id)
+    };
+    (attempts > limit).then(|| (Invariant::SafeguardsApply, message()))
+}
+
+/// Returns whether a cloud's interruption notice keeps the machine out of service.
+fn is_interrupted(machine: &Machine, now: u64) -> bool {
+    let mut notices = machine.notices.iter();
+    notices.any(|notice| notice.is_expected(now) && notice.at <= now + 24 * HOUR)
+}
+
+/// Returns whether the machine is out of service for a reason that the operator must resolve.
+fn awaits_operator(machine: &Machine, world: &World) -> bool {
+    let is_misspelled = world.setup.pools[machine.pool].preflight == Some(Preflight::Misspelled);
+    machine.hold.is_some()
+        || machine.request.is_some()
+        || machine.has_stale_record
+        || machine.awaits_reboot
+        || machine.disk_full_until > world.now
+        || is_misspelled
+}
+
+/// Returns whether the machine is drained for a rollout that is paused.
+fn awaits_resume(machine: &Machine, world: &World, fleet: &FleetState) -> bool {
+    let rollout = world.pools[machine.pool].rollout.as_ref().and_then(|one| fleet.rollout(one.id));
+    rollout.is_some_and(|one| one.state == RolloutState::Paused) && is_in_turn(machine, fleet)
+}
+
+/// Returns whether the node is out of service for an XID error that was fixed without Navarch's
+/// knowledge.
+fn has_stale_fault(machine: &Machine, fleet: &FleetState) -> bool {
+    machine.is_fixed_unseen && status(machine, fleet) == NodeStatus::Unhealthy
+}
+
+fn is_unused(machine: &Machine, world: &World, fleet: &FleetState) -> Option<Finding> {
+    let is_idle = machine.is_sound(world.now) && machine.job.is_none();
+    // With more than three orphans, Navarch may wait for an operator to approve their termination
+    // (docs/clouds.md, "Orphaned machines").
+    let is_held =
+        machine.is_orphan && world.machines.iter().filter(|one| one.is_orphan).count() > 3;
+    let is_unused = is_idle
+        && !is_held
+        && !has_stale_fault(machine, fleet)
+        && (machine.is_orphan || !world.accepts_work(machine, fleet))
+        && !awaits_operator(machine, world)
+        && !awaits_resume(machine, world, fleet)
+        && !is_interrupted(machine, world.now)
+        && !is_stopped(world, fleet, machine.pool)
+        && fleet.node(&machine.id).is_none_or(|node| node.spare_since.is_none());
+    let message = || format!("{} has been healthy, idle and out of service", machine.id);
+    is_unused.then(|| (Invariant::MachinesAreUsed, message()))
+}
+
+/// Returns whether the pool is currently autoscaled by its job queue.
+fn follows_queue(world: &World, fleet: &FleetState, pool: usize) -> bool {
+    let is_manual = world.now < world.pools[pool].scaled_at + HOUR;
+    world.setup.pools[pool].has_queue() && !is_manual && !is_stopped(world, fleet, pool)
+}
+
+/// Finds a machine that a pool above its minimum keeps although no job can use it.
+fn is_kept_idle(machine: &Machine, world: &World, fleet: &FleetState) -> Option<Finding> {
+    // An idle machine may be reserved for a job that is about to lose its node. With spares, it may
+    // also cover for a machine that is faulty or that an operator has taken out of service.
+    let has_spares = world.setup.pools[machine.pool].spares > 0;
+    let is_covered = |one: &Machine| {
+        (one.job.is_some() && !world.accepts_work(one, fleet))
+            || (has_spares && (one.hold.is_some() || !one.faults.is_empty()))
+    };
+    let is_idle =
+        |one: &Machine| !one.is_orphan && one.job.is_none() && world.accepts_work(one, fleet);
+    let count = |applies: &dyn Fn(&Machine) -> bool| {
+        world.members(machine.pool).filter(|one| applies(one)).count()
+    };
+    // Without `auto_replace`, the pool may keep one extra machine per announced interruption.
+    let setup = &world.setup.pools[machine.pool];
+    let stand_ins = || count(&|one| !setup.auto_replace && is_interrupted(one, world.now));
+    let is_kept = follows_queue(world, fleet, machine.pool)
+        && is_idle(machine)
+        && count(&is_covered) == 0
+        && count(&is_idle) > stand_ins()
+        && target(fleet, machine.pool) > setup.min_nodes as usize + stand_ins();
+    let message = || format!("{} has been idle in a pool that scales by demand", machine.id);
+    is_kept.then(|| (Invariant::MachinesAreUsed, message()))
+}
+
+/// Detects a pool that does not raise its target although runnable jobs are waiting.
+fn ignores_queue(world: &World, fleet: &FleetState, pool: usize) -> Option<Finding> {
+    let busy = world.members(pool).filter(|machine| machine.job.is_some()).count();
+    let is_ignored = follows_queue(world, fleet, pool)
+        && world.pools[pool].queue > 0
+        && target(fleet, pool) <= busy
+        && target(fleet, pool) < world.setup.pools[pool].max_nodes as usize;
+    let message = || format!("{} has not grown for its waiting jobs", pool_name(pool));
+    is_ignored.then(|| (Invariant::PoolsRecover, message()))
+}
+
+/// Returns whether the operator or a breaker has stopped Navarch from changing the pool.
+pub(super) fn is_stopped(world: &World, fleet: &FleetState, pool: usize) -> bool {
+    let now = LogTime::from_ms(world.now);
+    world.setup.observe
+        || world.pools[pool].paused_since.is_some()
+        || fleet.breakers().any(|(_, breaker)| breaker.is_open(now))
+}
+
+fn has_surplus(world: &World, fleet: &FleetState, pool: usize) -> Option<Finding> {
+    let is_idle = |machine: &&Machine| machine.job.is_none();
+    let usable = world.members(pool).filter(|machine| {
+        // A machine does not count as surplus once a rollout has launched its replacement.
+        let has_surge = world.pools[pool].rollout.is_some()
+            && fleet.find_instance(&machine.id).is_some_and(|one| one.is_being_replaced());
+        machine.is_sound(world.now)
+            && !has_surge
+            && !awaits_operator(machine, world)
+            && !is_interrupted(machine, world.now)
+            && (is_idle(machine) || world.accepts_work(machine, fleet))
+    });
+    let message = || format!("{} has had more machines in service than it needs", pool_name(pool));
+    (usable.count() > wanted(world, fleet, pool)).then(|| (Invariant::MachinesAreUsed, message()))
+}
+
+fn is_short(world: &World, fleet: &FleetState, pool: usize) -> Option<Finding> {
+    let (now, setup, name) = (world.now, &world.setup.pools[pool], pool_name(pool));
+    let state = fleet.pool(&name)?;
+    // A failed launch starts a backoff, which grows to at most two hours.
+    let cannot_launch = now < world.cloud.launch_failed_at + 2 * HOUR
+        || setup.preflight == Some(Preflight::Misspelled)
+        || (!state.held_reason.is_empty() && (setup.has_cost_budget || has_losses(world, pool)));
+    let is_accounted_for = |machine: &&Machine| {
+        let is_broken = !machine.is_sound(now) || is_interrupted(machine, now);
+        let is_kept = !setup.auto_replace
+            || !state.replacement_held.is_empty()
+            || machine.job.is_some()
+            || machine.up_at > now
+            || machine.attempts_not_run > 0
+            || is_interrupted(machine, now)
+            || machine.faults.iter().any(|fault| fault.is_overridden)
+            || (setup.repairs.contains(&Remedy::RepairHost) && machine.crash.is_some());
+        // A machine with a command in progress counts toward the target, because a repair may take
+        // longer than the time for which a pool may stay below its target.
+        awaits_operator(machine, world)
+            || fleet.open_commands_of(&machine.id).next().is_some()
+            || has_stale_fault(machine, fleet)
+            || is_in_turn(machine, fleet)
+            || if is_broken { is_kept } else { world.accepts_work(machine, fleet) }
+    };
+    let is_short = world.members(pool).filter(is_accounted_for).count() < target(fleet, pool);
+    let message = || format!("{name} has been below its target size for no valid reason");
+    (is_short && !cannot_launch).then(|| (Invariant::PoolsRecover, message()))
+}
+
+/// Returns whether the pool has lost machines recently, which limits its replacement launches.
+pub(super) fn has_losses(world: &World, pool: usize) -> bool {
+    let is_recent = |at: u64| world.now < at + 2 * HOUR;
+    world.machines.iter().any(|one| one.pool == pool && one.terminated_at.is_some_and(is_recent))
+}

@@ -1,0 +1,160 @@
+use bytes::Bytes;
+use navarch_proto::fleet::{ScalePool, proposal::Kind};
+
+use super::{
+    control_plane::ControlPlane,
+    coverage::Coverage,
+    error::SwarmError,
+    operator::Operator,
+    oracle::{Oracle, Violation},
+    scenario::{Action, Command, Event, Fault, Scenario, flow},
+    setup::pool_name,
+    time::{MINUTE, NEVER, SECOND, START, after, elapsed},
+    world::{AgentLink, SharedWorld},
+};
+
+/// The simulation's time step while there is activity. It doubles after each step without activity.
+const SHORTEST_STEP: u64 = 5 * SECOND;
+const LONGEST_STEP: u64 = MINUTE;
+
+/// Runs scenarios.
+#[derive(Default)]
+#[non_exhaustive]
+pub struct Swarm {}
+
+/// The result of one simulation run.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Outcome {
+    /// The invariant violation at which the simulation stopped.
+    pub violation: Option<Violation>,
+    /// The scenario's events and the fleet's event log, one line each, in order.
+    pub log: Vec<String>,
+    /// The combinations of safety check outcome and operation cause that the run reached.
+    pub coverage: Coverage,
+    /// The Raft log from its first entry up to the first restore of a snapshot.
+    pub entries: Vec<Bytes>,
+}
+
+struct Run<'a> {
+    world: SharedWorld,
+    plane: ControlPlane,
+    operator: Operator,
+    oracle: Oracle,
+    /// The events that are still to come.
+    events: &'a [Event],
+    /// The index of the last fleet event that was copied to the simulation's log.
+    logged: u64,
+    outcome: Outcome,
+}
+
+impl Swarm {
+    /// Runs a scenario to its end or to its first violation. The rules of an earlier feature level
+    /// cannot be changed, so after a violation before the scenario raises the level, the run is
+    /// repeated at the raised level.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the control plane rejects the scenario's configuration or feature level.
+    pub fn run(&self, scenario: &Scenario) -> Result<Outcome, SwarmError> {
+        let mut run = Run::start(scenario)?;
+        let (end, mut step) = (after(START, scenario.duration), SHORTEST_STEP);
+        while run.plane.now() < end && run.outcome.violation.is_none() {
+            let lines = run.outcome.log.len();
+            run.step()?;
+            let is_quiet = run.outcome.log.len() == lines;
+            step = if is_quiet { LONGEST_STEP.min(step * 2) } else { SHORTEST_STEP };
+            run.plane.advance_to(run.next_change().min(run.plane.now() + step));
+        }
+        if run.outcome.violation.is_some() && run.events.iter().any(raises_level) {
+            let (rises, events): (Vec<_>, _) =
+                scenario.events.iter().cloned().partition(raises_level);
+            let level = rises.iter().fold(scenario.level, |level, _| level + 1);
+            return self.run(&Scenario { level, events, ..scenario.clone() });
+        }
+        Ok(Outcome { entries: run.plane.take_entries(), ..run.outcome })
+    }
+}
+
+impl<'a> Run<'a> {
+    fn start(scenario: &'a Scenario) -> Result<Self, SwarmError> {
+        let world = SharedWorld::new(scenario.seed, scenario.setup.clone());
+        world.lock().raises_level = scenario.events.iter().any(raises_level);
+        let mut plane = ControlPlane::new(&world, scenario.seed);
+        plane.open_session()?;
+        plane.raise_level(scenario.level)?;
+        plane.apply(&scenario.setup)?;
+        for (index, pool) in scenario.setup.pools.iter().enumerate() {
+            let (pool, target) = (pool_name(index), pool.nodes);
+            let scale = ScalePool { pool, target, ..ScalePool::default() };
+            plane.require("set a pool's target", Kind::ScalePool(scale))?;
+        }
+        Ok(Self {
+            world,
+            plane,
+            operator: Operator::default(),
+            oracle: Oracle::default(),
+            events: &scenario.events,
+            logged: 0,
+            outcome: Outcome::default(),
+        })
+    }
+
+    fn step(&mut self) -> Result<(), SwarmError> {
+        let now = self.plane.now();
+        self.world.lock().advance_to(now, &self.plane.fleet());
+        while let Some(event) = self.events.first().filter(|event| after(START, event.at) <= now) {
+            self.events = &self.events[1..];
+            self.perform(event)?;
+        }
+        self.operator.follow_up(&mut self.world.lock(), &mut self.plane)?;
+        let agents = AgentLink { plane: &self.plane };
+        agents.exchange(&mut self.world.lock());
+        self.plane.reconcile();
+        self.operator.watch_drains(&mut self.world.lock(), &mut self.plane);
+        self.log_fleet_events();
+        self.outcome.coverage.observe(&self.world.lock(), &self.plane.fleet());
+        self.outcome.violation = self.oracle.check(&mut self.world.lock(), &self.plane.fleet());
+        Ok(())
+    }
+
+    fn perform(&mut self, Event { target, action, .. }: &Event) -> Result<(), SwarmError> {
+        let mut world = self.world.lock();
+        let machine = match action {
+            Action::Fault(Fault::LeaderChange) => self.plane.open_session().map(|()| None)?,
+            Action::Fault(Fault::WrongTermination) => {
+                let machine = world.select(*target, |machine| !machine.is_orphan);
+                machine
+                    .inspect(|number| self.plane.terminate_undrained(&world.machines[*number].id))
+            }
+            Action::Fault(fault) => world.inject(fault, *target),
+            Action::Command(command) => {
+                self.operator.command(command, *target, &mut world, &mut self.plane)?
+            }
+        };
+        let subject = machine.map_or("-", |number| &world.machines[number].id);
+        self.outcome.log.push(format!(
+            "{} scenario {subject} {}",
+            elapsed(world.now),
+            flow(action)
+        ));
+        Ok(())
+    }
+
+    fn log_fleet_events(&mut self) {
+        let (fleet, at) = (self.plane.fleet(), self.plane.now());
+        for event in fleet.events_since(self.logged, usize::MAX) {
+            let (subject, kind, reason) = (&event.subject, &event.kind, &event.reason);
+            self.outcome.log.push(format!("{} {kind} {subject} {reason}", elapsed(at)));
+        }
+        self.logged = fleet.last_event_index();
+    }
+
+    fn next_change(&self) -> u64 {
+        let event = self.events.first().map_or(NEVER, |event| after(START, event.at));
+        event.min(self.operator.next_plan()).min(self.world.lock().next_change())
+    }
+}
+
+fn raises_level(event: &Event) -> bool {
+    event.action == Action::Command(Command::RaiseLevel)
+}

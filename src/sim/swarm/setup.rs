@@ -1,0 +1,207 @@
+use navarch_proto::fleet::FleetSpec;
+use serde::{Deserialize, Serialize};
+
+use super::{error::SwarmError, scenario::Remedy};
+
+/// The settings of a simulation run, from which Navarch's configuration file is generated.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Setup {
+    pub(crate) workloads: Workloads,
+    pub(crate) observe: bool,
+    /// Whether each pool has a provider of its own. All providers share one cloud account.
+    pub(crate) two_providers: bool,
+    pub(crate) default_timeouts: bool,
+    pub(crate) cloud_restarts: bool,
+    /// Whether the agents are configured to reset GPUs and to reboot.
+    pub(crate) agent_repairs: bool,
+    /// The share of agents that behave like those of release 0.2.0.
+    pub(crate) old_agents_percent: u64,
+    /// The longest time that a machine in service waits for its next job, in seconds.
+    pub(crate) job_gap: u64,
+    /// Whether only the scenario's events start jobs.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) scripted_jobs: bool,
+    pub(crate) pools: Vec<PoolSetup>,
+    /// The cloud's zones and boot time. With `None`, it has no zones and machines boot in two
+    /// minutes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) site: Option<Site>,
+    /// How many consecutive machines share a rack. With `None`, machines have no known location.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) rack_size: Option<std::num::NonZeroUsize>,
+}
+
+/// A cloud with realistic boot times and limited capacity per zone.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct Site {
+    pub(crate) boot_minutes: u64,
+    /// The on-demand capacity of each zone, in machines. Reservations are in the last zone.
+    pub(crate) zones: Vec<usize>,
+    /// Whether a pool launches on demand once its reservation is full.
+    pub(crate) falls_back: bool,
+}
+
+impl Site {
+    pub(crate) fn zone_names(&self) -> Vec<String> {
+        (0..self.zones.len()).map(|index| format!("eu-{index}")).collect()
+    }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Workloads {
+    Absent,
+    Webhook,
+    Scheduler,
+}
+
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct PoolSetup {
+    pub(crate) min_nodes: u32,
+    /// The pool's initial target size.
+    pub(crate) nodes: u32,
+    pub(crate) max_nodes: u32,
+    pub(crate) spares: u32,
+    pub(crate) auto_replace: bool,
+    /// The repairs to try before a machine is replaced.
+    pub(crate) repairs: Vec<Remedy>,
+    pub(crate) preflight: Option<Preflight>,
+    /// Whether the pool's machines fill a capacity reservation, which leaves no room for more.
+    pub(crate) reserved: bool,
+    pub(crate) autoscaling: Option<Autoscaling>,
+    /// The disruption budget: the percentage of the pool that may be out of service at once.
+    pub(crate) at_once_percent: u32,
+    pub(crate) per_hour_percent: u32,
+    pub(crate) has_cost_budget: bool,
+    /// The pool's `workload.drain_deadline`, in seconds.
+    pub(crate) drain_deadline: Option<u32>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Preflight {
+    BurnIn,
+    /// The pool's preflight check names a diagnostic that no agent defines.
+    Misspelled,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Autoscaling {
+    Reactive,
+    Scheduled,
+    /// The pool's jobs come from a queue that the scheduler reports.
+    Demand,
+}
+
+/// The preflight diagnostic that the agents define.
+pub(crate) const BURN_IN: &str = "burn-in";
+pub(crate) const INSTANCE_TYPE: &str = "h100-8x";
+
+pub(crate) fn pool_name(index: usize) -> String {
+    format!("pool-{index}")
+}
+
+impl Setup {
+    /// Writes the configuration file and parses it as `navarch apply` does. No URL is ever called.
+    pub(crate) fn spec(&self) -> Result<FleetSpec, SwarmError> {
+        let notifier = match self.workloads {
+            Workloads::Absent => "{type: noop}",
+            Workloads::Webhook => {
+                "{type: webhook, webhook: {cordon_url: 'https://jobs.invalid/cordon', \
+                 uncordon_url: 'https://jobs.invalid/uncordon', drain_url: \
+                 'https://jobs.invalid/drain', drain_status_url: 'https://jobs.invalid/drained'}}"
+            }
+            Workloads::Scheduler => {
+                "{type: slurm, slurm: {url: 'https://jobs.invalid', token_env: SLURM_JWT}}"
+            }
+        };
+        let mut text = format!("server:\n  notifier: {notifier}\n");
+        if !self.default_timeouts {
+            text += "  heartbeat_interval: 20s\n  breaker: {window: 3m}\ninstance_manager: \
+                     {registration_timeout: 6m, min_ready_time: 1m, launch_backoff: 30s, \
+                     orphan_min_age: 2m, retain_terminated: 1h}\n";
+        }
+        text += "providers:\n";
+        let mode = if self.observe { ", mode: observe" } else { "" };
+        for index in 0..=usize::from(self.two_providers) {
+            text += &format!(
+                "  cloud-{index}: {{type: http, url: 'https://cloud.invalid', region: eu{mode}}}\n"
+            );
+        }
+        text += "pools:\n";
+        for (index, pool) in self.pools.iter().enumerate() {
+            text += &format!("  {}:\n", pool_name(index));
+            for line in pool.lines(&self.provider_of(index), self.site.as_ref().zip(Some(index))) {
+                text += &format!("    {line}\n");
+            }
+        }
+        Ok(navarch_config::parse_fleet(&text, "")?)
+    }
+
+    pub(crate) fn provider_of(&self, pool: usize) -> String {
+        format!("cloud-{}", if self.two_providers { pool % 2 } else { 0 })
+    }
+}
+
+impl PoolSetup {
+    pub(crate) fn has_queue(&self) -> bool {
+        self.autoscaling == Some(Autoscaling::Demand)
+    }
+
+    /// Returns the pool's `providers` and `zones` settings. `site` is paired with the pool's index.
+    fn places(&self, provider: &str, site: Option<(&Site, usize)>) -> Vec<String> {
+        let reservation = site.map_or(1, |(_, pool)| pool);
+        let mut entries = Vec::new();
+        if self.reserved {
+            entries.push(format!(
+                "{{name: {provider}, market: reserved, reservation: r-{reservation}}}"
+            ));
+        }
+        if !self.reserved || site.is_some_and(|(site, _)| site.falls_back) {
+            entries.push(format!("{{name: {provider}}}"));
+        }
+        let zones = site.map(|(site, _)| format!("zones: [{}]", site.zone_names().join(", ")));
+        [format!("providers: [{}]", entries.join(", "))].into_iter().chain(zones).collect()
+    }
+
+    fn lines(&self, provider: &str, site: Option<(&Site, usize)>) -> Vec<String> {
+        let Self { min_nodes, nodes, max_nodes, spares, auto_replace, .. } = self;
+        let mut repairs: Vec<_> = self.repairs.iter().map(|repair| repair.name()).collect();
+        repairs.extend(auto_replace.then_some(Remedy::Replace.name()));
+        let mut lines = vec![
+            format!("instance_type: {INSTANCE_TYPE}"),
+            "user_data: none".to_owned(),
+            format!("min_nodes: {min_nodes}"),
+            format!("max_nodes: {max_nodes}"),
+            format!("spares: {spares}"),
+            "health:".to_owned(),
+            format!("  auto_replace: {auto_replace}"),
+            format!("  repair: [{}]", repairs.join(", ")),
+            format!("  replace_at_once_percent: {}", self.at_once_percent),
+            format!("  replace_per_hour_percent: {}", self.per_hour_percent),
+        ];
+        lines.extend(self.preflight.map(|preflight| match preflight {
+            Preflight::BurnIn => format!("  preflight: {BURN_IN}"),
+            Preflight::Misspelled => "  preflight: burnin".to_owned(),
+        }));
+        lines.extend(self.autoscaling.map(|autoscaling| match autoscaling {
+            Autoscaling::Reactive => "autoscaling: {type: reactive}".to_owned(),
+            Autoscaling::Demand => "autoscaling: {type: demand}".to_owned(),
+            Autoscaling::Scheduled => format!(
+                "autoscaling: {{type: scheduled, schedule: [{{start: 9, end: 10, min_nodes: \
+                 {max_nodes}, max_nodes: {max_nodes}}}, {{start: 10, end: 24, min_nodes: \
+                 {min_nodes}, max_nodes: {nodes}}}]}}"
+            ),
+        }));
+        lines.extend(self.places(provider, site));
+        if self.has_cost_budget {
+            lines.push(format!("budget: {{dollars_a_month: {}, then: hold}}", nodes * 3));
+        }
+        lines.extend(self.drain_deadline.map(|s| format!("workload: {{drain_deadline: {s}s}}")));
+        lines
+    }
+}

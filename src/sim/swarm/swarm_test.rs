@@ -1,0 +1,126 @@
+use navarch_fleet::HIGHEST_LEVEL;
+
+use super::{
+    oracle::Invariant,
+    run::Swarm,
+    scenario::{Action, Fault, Scenario},
+};
+
+const REGRESSIONS: &str = include_str!("scenarios/regressions.yaml");
+/// Each scenario's first line names a rule of the gate, and the invariant that depends on it.
+const REMOVED_RULES: &str = include_str!("scenarios/removed-rules.yaml");
+/// The known bugs in the repair logic of release 0.2.0. Each scenario's first line names the
+/// invariant that it violates.
+const RELEASED_BUGS: &str = include_str!("scenarios/released-bugs.yaml");
+
+/// The number of seeds to test, including those that only `tests/run.sh --slow` runs.
+const FIRST_SEEDS: u64 = 160;
+
+/// The number of those seeds that `tests/run.sh` runs.
+const QUICK_SEEDS: u64 = 20;
+
+fn documents(file: &str) -> impl Iterator<Item = &str> {
+    file.split("---\n")
+}
+
+fn violations(scenarios: impl Iterator<Item = Scenario>) -> Vec<String> {
+    let swarm = Swarm::default();
+    let failed = scenarios.filter_map(|scenario| {
+        let violation = swarm.run(&scenario).unwrap().violation?;
+        Some(format!(
+            "{violation}; save this for `navarch sim swarm --replay`:\n{}",
+            scenario.to_yaml()
+        ))
+    });
+    failed.collect()
+}
+
+#[test]
+fn scenarios_that_once_failed_violate_no_invariant() {
+    let scenarios = documents(REGRESSIONS).map(|text| Scenario::from_yaml(text).unwrap());
+    assert_eq!(violations(scenarios), [""; 0]);
+}
+
+#[test]
+fn random_scenarios_from_a_fixed_range_of_seeds_violate_no_invariant() {
+    assert_eq!(
+        violations((0..QUICK_SEEDS).map(|seed| Scenario::generate(seed, HIGHEST_LEVEL))),
+        [""; 0]
+    );
+}
+
+#[test]
+fn random_scenarios_from_further_seeds_violate_no_invariant() {
+    assert_eq!(
+        violations((QUICK_SEEDS..FIRST_SEEDS).map(|seed| Scenario::generate(seed, HIGHEST_LEVEL))),
+        [""; 0]
+    );
+}
+
+#[test]
+#[cfg(debug_assertions)]
+fn disabling_any_safety_check_on_node_disruption_causes_an_invariant_violation() {
+    use navarch_fleet::GateRule;
+
+    // The leader checks a node's work itself, so that rule only stops a wrong proposal. The tests of
+    // the controllers make one.
+    for &rule in GateRule::ALL.iter().filter(|rule| **rule != GateRule::Witness) {
+        let heading = format!("# Without the rule {rule}: ");
+        let text =
+            documents(REMOVED_RULES).find(|text| text.starts_with(&heading)).expect(&heading);
+        let (swarm, scenario) = (Swarm::default(), Scenario::from_yaml(text).unwrap());
+        assert_eq!(swarm.run(&scenario).unwrap().violation, None, "{rule}");
+        let violation =
+            rule.while_removed(|| swarm.run(&scenario).unwrap().violation).expect(&heading);
+        assert!(
+            text.starts_with(&format!("{heading}{}\n", violation.invariant)),
+            "{rule}: {violation}"
+        );
+    }
+}
+
+#[test]
+fn invariant_checker_detects_the_known_bugs_in_the_repair_logic_of_release_0_2_0() {
+    let swarm = Swarm::default();
+    for text in documents(RELEASED_BUGS) {
+        let violation = swarm.run(&Scenario::from_yaml(text).unwrap()).unwrap().violation;
+        let invariant = violation.expect(text).invariant;
+        assert!(text.starts_with(&format!("# {invariant}: ")), "{invariant}\n{text}");
+    }
+}
+
+#[test]
+fn invariant_checker_detects_replacement_of_an_unreachable_rack_at_feature_level_1() {
+    let dark_racks = (0..FIRST_SEEDS).filter_map(|seed| {
+        let mut scenario = Scenario::generate(seed, HIGHEST_LEVEL);
+        scenario.events.retain(|one| matches!(one.action, Action::Fault(Fault::DarkRack { .. })));
+        (!scenario.events.is_empty()).then_some(scenario)
+    });
+    let (swarm, mut unprotected) =
+        (Swarm::default(), dark_racks.map(|one| Scenario { level: 1, ..one }));
+    let is_found = |scenario: &Scenario| {
+        swarm.run(scenario).unwrap().violation.is_some_and(|one| one.message.contains("whole rack"))
+    };
+    let found = unprotected.find(is_found).expect("no scenario shows the difference");
+    assert_eq!(violations([Scenario { level: HIGHEST_LEVEL, ..found }].into_iter()), [""; 0]);
+}
+
+#[test]
+fn minimized_failing_scenario_gives_the_same_outcome_after_a_yaml_round_trip() {
+    let (swarm, scenario) = (Swarm::default(), Scenario::generate(8, 1));
+    let shrunk = swarm.shrink(scenario.clone(), Invariant::InterruptionsAreDrained);
+    assert!(scenario.events.len() > 2);
+    assert_eq!(shrunk.events.len(), 2, "the notice and the pause remain");
+    let outcome = swarm.run(&shrunk).unwrap();
+    assert_eq!(swarm.run(&Scenario::from_yaml(&shrunk.to_yaml()).unwrap()).unwrap(), outcome);
+    assert_eq!(outcome.violation.unwrap().invariant, Invariant::InterruptionsAreDrained);
+}
+
+#[test]
+fn every_generated_scenario_is_valid_and_survives_a_yaml_round_trip() {
+    for seed in 0..200 {
+        let scenario = Scenario::generate(seed, HIGHEST_LEVEL);
+        scenario.setup.spec().unwrap();
+        assert_eq!(Scenario::from_yaml(&scenario.to_yaml()).unwrap(), scenario, "seed {seed}");
+    }
+}

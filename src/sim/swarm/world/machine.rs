@@ -1,0 +1,294 @@
+use std::{collections::BTreeMap, sync::Arc};
+
+use navarch_reports::idle_wait::Processes;
+
+use super::agent::Task;
+use crate::swarm::{
+    scenario::{Defect, NoticeKind, Remedy},
+    time::MINUTE,
+};
+
+pub(super) const GPUS: u32 = 2;
+
+/// The actual state of one simulated machine. A time of 0 means never.
+#[derive(Clone, Default)]
+pub(crate) struct Machine {
+    pub(crate) number: usize,
+    /// The provider's ID for the machine, which is also its node ID.
+    pub(crate) id: String,
+    pub(crate) pool: usize,
+    pub(crate) labels: Arc<BTreeMap<String, String>>,
+    pub(crate) is_orphan: bool,
+    pub(crate) defect: Option<Defect>,
+    pub(crate) launched_at: u64,
+    pub(crate) terminated_at: Option<u64>,
+    pub(crate) zone: String,
+    pub(crate) rack: Option<usize>,
+    /// When the machine's whole rack last became unreachable, if the machine was working until
+    /// then.
+    pub(crate) dark_since: Option<u64>,
+    /// Whether the machine takes a slot of its pool's reservation.
+    pub(crate) is_reserved: bool,
+    /// When the current boot finishes.
+    pub(crate) up_at: u64,
+    pub(crate) boots: u32,
+    /// If the machine has crashed, the repair that it needs.
+    pub(crate) crash: Option<Remedy>,
+    pub(crate) partitioned_until: u64,
+    pub(crate) faults: Vec<GpuFault>,
+    pub(crate) notices: Vec<Notice>,
+
+    pub(crate) has_old_agent: bool,
+    pub(crate) agent_dead_until: u64,
+    pub(crate) disk_full_until: u64,
+    pub(crate) is_registered: bool,
+    pub(crate) first_registered_at: Option<u64>,
+    pub(crate) reported_at: u64,
+    /// Whether the next health report is sent without waiting for the interval.
+    pub(crate) has_news: bool,
+    pub(crate) task: Option<Task>,
+    /// When the agent sent its last heartbeat, and whether that listed a GPU process.
+    pub(crate) heartbeat_at: u64,
+    pub(crate) reported_process: bool,
+    /// Whether the agent's last health report had a failing check.
+    pub(crate) reported_failure: bool,
+    /// The boot in which the agent last reported XID 79, which stops the work on a GPU.
+    pub(crate) stopped_in_boot: Option<u32>,
+
+    /// Navarch's reason for cordoning the machine in the workload system.
+    pub(crate) cordon: Option<String>,
+    pub(crate) is_removed_from_scheduler: bool,
+    pub(crate) job: Option<Job>,
+    pub(crate) next_job_at: u64,
+    pub(crate) jobs: u64,
+
+    pub(crate) hold: Option<Hold>,
+    pub(crate) driver_unloaded_until: u64,
+    pub(crate) request: Option<Request>,
+    /// Whether a rollout's program has unloaded the driver, which a reboot loads again.
+    pub(crate) awaits_reboot: bool,
+    /// Whether Navarch has accepted an operator's request to terminate the machine.
+    pub(crate) is_given_up: bool,
+
+    /// The last times at which the machine had a fault, and at which its agent was silent.
+    pub(crate) faulty_at: u64,
+    pub(crate) silent_at: u64,
+    /// The last time at which the machine was under an operator's cordon or drain.
+    pub(crate) held_at: u64,
+    /// The last time at which the machine was under an operator's cordon in the scheduler.
+    pub(crate) held_in_scheduler_at: u64,
+    /// The last time at which the workload system could reach the machine.
+    pub(crate) reachable_at: u64,
+    /// How many attempts in a row to repair or check the machine could not run.
+    pub(crate) attempts_not_run: u32,
+    /// Whether a restore left Navarch with an outdated record of its actions on the machine.
+    pub(crate) has_stale_record: bool,
+    /// Whether the machine had an interruption notice when the feature level was raised, and its
+    /// agent has been silent since. Such a notice stays in force: feature level 1 gives it no
+    /// expiry, and only the agent can report its end.
+    pub(crate) has_final_notice: bool,
+    /// Whether a reboot by the cloud or an operator fixed an XID that Navarch still considers
+    /// active.
+    pub(crate) is_fixed_unseen: bool,
+    /// Whether the cloud terminated the machine without a notice.
+    pub(crate) has_vanished: bool,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) struct Job {
+    pub(crate) since: u64,
+    pub(crate) until: u64,
+    /// From when the workload system knows about the job.
+    pub(crate) listed_at: u64,
+    /// Whether the job has a process on a GPU, which the agent can see.
+    pub(crate) uses_gpus: bool,
+    pub(crate) holds_all_gpus: bool,
+    /// Whether the job started without regard to a cordon.
+    pub(crate) is_stray: bool,
+}
+
+#[derive(Clone)]
+pub(crate) struct GpuFault {
+    /// The XID that the fault causes. With `None`, the fault makes a health check fail instead.
+    pub(crate) xid: Option<u32>,
+    pub(crate) fixed_by: Remedy,
+    pub(crate) ends_at: u64,
+    pub(crate) reported_at: Option<u64>,
+    /// Whether an operator returned the node to service despite the fault, or a restore made
+    /// Navarch forget it.
+    pub(crate) is_overridden: bool,
+}
+
+#[derive(Clone)]
+pub(crate) struct Notice {
+    pub(crate) kind: NoticeKind,
+    pub(crate) at: u64,
+    /// When the cloud stops listing the interruption notice.
+    pub(crate) ends_at: u64,
+    pub(crate) has_begun: bool,
+    pub(crate) reported_at: Option<u64>,
+    /// When an agent reported that the cloud's interruption notice had ended.
+    pub(crate) end_reported_at: Option<u64>,
+    pub(crate) is_overridden: bool,
+}
+
+/// An operator's cordon or drain.
+#[derive(Clone, Copy)]
+pub(crate) struct Hold {
+    pub(crate) since: u64,
+    pub(crate) is_in_scheduler: bool,
+    pub(crate) drain: Option<Drain>,
+}
+
+/// The terms of an operator's drain.
+#[derive(Clone, Copy)]
+pub(crate) struct Drain {
+    /// When the operator last ran the command.
+    pub(crate) at: u64,
+    /// `None` without a deadline, and once the drain has found the node free.
+    pub(crate) deadline: Option<u64>,
+    /// Whether the operator terminates the machine afterward.
+    pub(crate) terminates: bool,
+    /// When `navarch drain --wait` would last have succeeded.
+    pub(crate) succeeded_at: u64,
+}
+
+/// A repair that an operator requested with `navarch node repair`.
+#[derive(Clone, Copy)]
+pub(crate) struct Request {
+    pub(crate) action: Remedy,
+    pub(crate) at: u64,
+}
+
+impl Machine {
+    pub(crate) fn is_running(&self, now: u64) -> bool {
+        self.terminated_at.is_none() && self.crash.is_none() && self.up_at <= now
+    }
+
+    pub(crate) fn is_reachable(&self, now: u64) -> bool {
+        self.is_running(now) && self.partitioned_until <= now
+    }
+
+    pub(crate) fn has_live_agent(&self, now: u64) -> bool {
+        self.is_reachable(now) && self.agent_dead_until <= now
+    }
+
+    /// Returns whether nothing is wrong with the machine or its agent.
+    pub(crate) fn is_sound(&self, now: u64) -> bool {
+        self.has_live_agent(now) && self.faults.is_empty() && self.driver_unloaded_until <= now
+    }
+
+    pub(crate) fn fails_check(&self, now: u64) -> bool {
+        self.driver_unloaded_until > now || self.faults.iter().any(|fault| fault.xid.is_none())
+    }
+
+    /// Returns whether a process can open the GPUs.
+    pub(crate) fn can_start_job(&self, now: u64) -> bool {
+        self.is_running(now)
+            && self.driver_unloaded_until <= now
+            && self.task.as_ref().is_none_or(|task| task.is_waiting)
+    }
+
+    /// Starts a job. Two of three jobs hold all of the machine's GPUs.
+    pub(crate) fn start_job(&mut self, since: u64, until: u64) -> &mut Job {
+        self.jobs += 1;
+        let holds_all_gpus = !(self.jobs + self.number as u64).is_multiple_of(3);
+        let (listed_at, uses_gpus, is_stray) = (since, true, false);
+        self.job.insert(Job { since, until, listed_at, uses_gpus, holds_all_gpus, is_stray })
+    }
+
+    /// Returns the machine's job if the workload system knows about it.
+    pub(crate) fn listed_job(&self, now: u64) -> Option<Job> {
+        self.job.filter(|job| job.listed_at <= now)
+    }
+
+    /// Returns what the driver says about the processes on the GPUs.
+    pub(crate) fn processes(&self, now: u64) -> Processes {
+        match self.job.is_some_and(|job| job.uses_gpus) {
+            false if self.driver_unloaded_until > now => Processes::Unknown,
+            is_used => Processes::Listed(is_used.into()),
+        }
+    }
+
+    pub(super) fn advance_to(&mut self, now: u64) {
+        if !self.faults.is_empty() {
+            self.faulty_at = now;
+        }
+        self.faults.retain(|fault| fault.ends_at > now);
+        if !self.has_live_agent(now) {
+            self.silent_at = now;
+        }
+        if self.hold.is_some() {
+            self.held_at = now;
+        }
+        if self.hold.is_some_and(|hold| hold.is_in_scheduler) {
+            self.held_in_scheduler_at = now;
+        }
+        self.has_final_notice &= now < self.silent_at + 5 * MINUTE;
+        if self.is_reachable(now) {
+            self.reachable_at = now;
+        }
+    }
+
+    /// Removes the faults that `remedy` fixes. An XID is reported again if its recommended repair
+    /// does not fix the fault.
+    pub(super) fn repair(&mut self, remedy: Remedy) {
+        self.attempts_not_run = 0;
+        self.faults.retain(|fault| fault.fixed_by > remedy);
+        for fault in &mut self.faults {
+            if fault.xid.is_some_and(|code| remedy_for(code) <= remedy) {
+                (fault.reported_at, fault.is_overridden) = (None, false);
+            }
+        }
+    }
+
+    pub(crate) fn reboot(&mut self, up_at: u64, remedy: Remedy) {
+        self.repair(remedy);
+        self.crash = self.crash.filter(|needed| *needed > remedy);
+        self.up_at = self.up_at.max(up_at);
+        self.boots += 1;
+        if std::mem::take(&mut self.awaits_reboot) {
+            self.driver_unloaded_until = 0;
+        }
+        (self.job, self.task, self.is_registered) = (None, None, false);
+        if self.defect != Some(Defect::NoAgent) {
+            self.agent_dead_until = 0;
+        }
+    }
+
+    /// Simulates a reboot by the cloud or an operator, which Navarch did not request.
+    pub(crate) fn reboot_unseen(&mut self, up_at: u64) {
+        self.is_fixed_unseen |= self.faults.iter().any(|fault| fault.xid.is_some());
+        self.reboot(up_at, Remedy::Reboot);
+    }
+
+    pub(crate) fn terminate(&mut self, now: u64) {
+        self.terminated_at.get_or_insert(now);
+        self.job = None;
+    }
+
+    pub(super) fn gpu_uuid(&self, index: u32) -> String {
+        format!("GPU-{}-{index}", self.id)
+    }
+}
+
+impl Notice {
+    pub(crate) fn is_active(&self, now: u64) -> bool {
+        now < self.ends_at
+    }
+
+    /// Returns whether Navarch had reason to expect the interruption in the five minutes before
+    /// `now`. An old agent never reports that a notice has ended.
+    pub(crate) fn is_expected(&self, now: u64) -> bool {
+        self.reported_at.is_some() && self.end_reported_at.is_none_or(|at| now < at + 5 * MINUTE)
+    }
+}
+
+/// Returns the repair that NVIDIA's XID catalog recommends, for the XIDs that scenarios use.
+fn remedy_for(xid: u32) -> Remedy {
+    match xid {
+        54 => Remedy::RepairHost,
+        79 => Remedy::Reboot,
+        _ => Remedy::ResetGpu,
+    }
+}

@@ -1,0 +1,240 @@
+//! The simulated world, which holds the actual state of every machine and job. Navarch learns about
+//! it only through agents, the cloud's API and the workload system.
+
+mod agent;
+mod cloud;
+mod machine;
+mod reports;
+mod workloads;
+
+use std::sync::{Arc, Mutex, MutexGuard};
+
+use navarch_fleet::{FleetState, RolloutId};
+pub(crate) use navarch_host::lock;
+use navarch_proto::api::NodeStatus;
+
+pub(crate) use self::{
+    agent::AgentLink,
+    cloud::Cloud,
+    machine::{Drain, GpuFault, Hold, Job, Machine, Notice, Request},
+};
+use super::{
+    scenario::{NoticeKind, Remedy, RolloutOrder},
+    setup::{Setup, Workloads},
+    time::{MINUTE, NEVER, SECOND, START},
+};
+
+/// How long a machine is down for the maintenance that its cloud announced.
+pub(crate) const MAINTENANCE_WINDOW: u64 = 10 * MINUTE;
+/// The prefix of every interruption notice's message.
+pub(crate) const ANNOUNCEMENT: &str = "the cloud announced";
+
+/// The name of a driver upgrade program for rollouts. Only agents newer than 0.2.0 allow it.
+pub(crate) const UPGRADE: &str = "upgrade";
+pub(crate) const FLAWED_UPGRADE: &str = "flawed-upgrade";
+
+/// A shared handle to the simulated world, which acts as the provider, scheduler and webhook.
+#[derive(Clone)]
+pub(crate) struct SharedWorld(Arc<Mutex<World>>);
+
+pub(crate) struct World {
+    pub(crate) now: u64,
+    seed: u64,
+    /// The configuration that the operator applied last.
+    pub(crate) setup: Setup,
+    /// When the operator applied `setup`.
+    pub(crate) applied_at: u64,
+    /// Every machine that ever existed, by number.
+    pub(crate) machines: Vec<Machine>,
+    pub(crate) pools: Vec<PoolControls>,
+    pub(crate) cloud: Cloud,
+    pub(crate) scheduler_down_until: u64,
+    pub(crate) webhook_down_until: u64,
+    /// Whether the scenario raises the feature level.
+    pub(crate) raises_level: bool,
+    /// What Navarch has done to machines since the invariants were last checked.
+    pub(crate) disruptions: Vec<Disruption>,
+}
+
+/// A pool's external inputs: the operator's commands and the users' queued jobs.
+#[derive(Clone, Default)]
+pub(crate) struct PoolControls {
+    pub(crate) paused_since: Option<u64>,
+    /// The start and the end of the time for which the operator opened the pool's breaker.
+    pub(crate) breaker_open: (u64, u64),
+    pub(crate) scaled_at: u64,
+    /// When the operator last lowered the pool's target.
+    pub(crate) lowered_at: u64,
+    pub(crate) rollout: Option<OrderedRollout>,
+    /// The number of waiting jobs that can run, if the pool has a queue.
+    pub(crate) queue: u32,
+    pub(crate) unplaceable: Vec<UnplaceableJobs>,
+}
+
+#[derive(Clone)]
+pub(crate) struct UnplaceableJobs {
+    pub(crate) count: u32,
+    pub(crate) until: u64,
+    pub(crate) is_evident: bool,
+}
+
+/// The simulated operator's record of a rollout that it started.
+#[derive(Clone)]
+pub(crate) struct OrderedRollout {
+    pub(crate) id: RolloutId,
+    pub(crate) order: RolloutOrder,
+    /// The rollout includes only machines whose number is below this value.
+    pub(crate) machines: usize,
+    /// When the operator paused or canceled the rollout, or noticed that it had paused itself.
+    pub(crate) stopped_at: Option<u64>,
+    /// The last time at which the operator resumed the rollout, or 0 if never.
+    pub(crate) resumed_at: u64,
+}
+
+/// An action that Navarch took on a machine, such as a reboot or a termination.
+pub(crate) struct Disruption {
+    pub(crate) act: Act,
+    /// The machine's state before the action.
+    pub(crate) machine: Machine,
+    /// When Navarch sent the command or request.
+    pub(crate) sent_at: u64,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Act {
+    Launch,
+    Evict,
+    Repair(Remedy),
+    /// A rollout ran its program on the machine.
+    Run,
+    /// A reboot by the provider.
+    Restart,
+    Terminate,
+}
+
+impl SharedWorld {
+    pub(crate) fn new(seed: u64, setup: Setup) -> Self {
+        Self(Arc::new(Mutex::new(World {
+            now: START,
+            seed,
+            applied_at: START,
+            machines: Vec::new(),
+            pools: vec![PoolControls::default(); setup.pools.len()],
+            setup,
+            cloud: Cloud::default(),
+            scheduler_down_until: 0,
+            webhook_down_until: 0,
+            raises_level: false,
+            disruptions: Vec::new(),
+        })))
+    }
+
+    pub(crate) fn lock(&self) -> MutexGuard<'_, World> {
+        lock(&self.0)
+    }
+}
+
+impl World {
+    pub(crate) fn live(&self) -> impl Iterator<Item = &Machine> {
+        self.machines.iter().filter(|machine| machine.terminated_at.is_none())
+    }
+
+    /// Returns the machines that Navarch launched for a pool and that still exist.
+    pub(crate) fn members(&self, pool: usize) -> impl Iterator<Item = &Machine> {
+        self.live().filter(move |machine| machine.pool == pool && !machine.is_orphan)
+    }
+
+    fn number_of(&self, id: &str) -> Option<usize> {
+        let number = id.strip_prefix("m-")?.parse().ok()?;
+        (number < self.machines.len()).then_some(number)
+    }
+
+    /// Records an action of Navarch for the invariant checks. Every action except a launch ends the
+    /// machine's job.
+    fn disrupt(&mut self, number: usize, act: Act, sent_at: u64) {
+        let machine = &mut self.machines[number];
+        self.disruptions.push(Disruption { act, machine: machine.clone(), sent_at });
+        machine.job = None;
+    }
+
+    /// Advances the simulation to `now`: temporary faults clear, announced interruptions happen,
+    /// and jobs start and finish.
+    pub(crate) fn advance_to(&mut self, now: u64, fleet: &FleetState) {
+        self.now = now;
+        for number in 0..self.machines.len() {
+            let machine = &mut self.machines[number];
+            if machine.terminated_at.is_some() {
+                continue;
+            }
+            machine.advance_to(now);
+            let due = |notice: &&mut Notice| notice.is_active(now) && notice.at <= now;
+            if let Some(notice) = machine.notices.iter_mut().filter(due).find(|one| !one.has_begun)
+            {
+                (notice.has_begun, machine.silent_at) = (true, now);
+                match notice.kind {
+                    NoticeKind::Reclaim => machine.terminate(now),
+                    _ => machine.reboot_unseen(now + MAINTENANCE_WINDOW),
+                }
+            }
+            self.run_jobs(number, fleet);
+        }
+    }
+
+    fn run_jobs(&mut self, number: usize, fleet: &FleetState) {
+        let (now, accepts_work) = (self.now, self.accepts_work(&self.machines[number], fleet));
+        let machine = &mut self.machines[number];
+        let draw = mix(self.seed, (number as u64) << 32 | machine.jobs);
+        if machine.job.is_some_and(|job| job.until <= now) {
+            machine.job = None;
+            machine.next_job_at = now + draw % self.setup.job_gap.max(1) * SECOND;
+        }
+        let queue = &mut self.pools[machine.pool].queue;
+        let has_job = match self.setup.pools[machine.pool].has_queue() {
+            true => *queue > 0,
+            false => machine.next_job_at <= now && !self.setup.scripted_jobs,
+        };
+        if accepts_work && machine.job.is_none() && has_job {
+            *queue = queue.saturating_sub(1);
+            let minutes = if draw.is_multiple_of(4) { 70 + draw / 4 % 80 } else { 2 + draw % 20 };
+            machine.start_job(now, now + minutes * MINUTE);
+        }
+    }
+
+    /// Returns whether the workload system would start a job on the machine.
+    pub(crate) fn accepts_work(&self, machine: &Machine, fleet: &FleetState) -> bool {
+        let has_joined = machine.first_registered_at.is_some_and(|at| at + MINUTE <= self.now);
+        let is_open = match self.setup.workloads {
+            Workloads::Absent => {
+                fleet.node(&machine.id).is_some_and(|node| node.status() == NodeStatus::Active)
+            }
+            Workloads::Webhook => machine.cordon.is_none(),
+            Workloads::Scheduler => {
+                machine.cordon.is_none() && !machine.hold.is_some_and(|hold| hold.is_in_scheduler)
+            }
+        };
+        is_open
+            && has_joined
+            && self.join_defect(machine).is_none()
+            && machine.is_reachable(self.now)
+    }
+
+    /// Returns the next time at which a machine changes by itself in a way that Navarch can notice.
+    pub(crate) fn next_change(&self) -> u64 {
+        let times = self.live().flat_map(|machine| {
+            let notices = machine.notices.iter().flat_map(|notice| [notice.at, notice.ends_at]);
+            [machine.up_at, machine.task.as_ref().map_or(0, |task| task.until)]
+                .into_iter()
+                .chain(notices)
+        });
+        times.filter(|at| *at > self.now).min().unwrap_or(NEVER)
+    }
+}
+
+/// Returns a random number that depends only on its arguments, so that dropping an event does not
+/// change the jobs of other machines. This is the output function of SplitMix64.
+fn mix(seed: u64, key: u64) -> u64 {
+    let mut bits = seed.wrapping_add(key.wrapping_add(1).wrapping_mul(0x9e37_79b9_7f4a_7c15));
+    bits = (bits ^ (bits >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
+    bits = (bits ^ (bits >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
+    bits ^ (bits >> 31)
+}

@@ -1,0 +1,161 @@
+//! The simulated workload system, which Navarch reaches as a scheduler or through webhooks. A job
+//! runs to its end unless it is evicted or its machine stops.
+
+use async_trait::async_trait;
+use navarch_notify::{DrainStatus, Notice, Notifier, NotifyError};
+use navarch_scheduler::{
+    Eviction, Scheduler, SchedulerError, SchedulerNode, Snapshot, WaitingWork, Work,
+};
+
+use super::{Act, Job, Machine, SharedWorld, World, machine::GPUS};
+use crate::swarm::{
+    scenario::Defect,
+    setup::{Workloads, pool_name},
+    time::MINUTE,
+};
+
+impl World {
+    pub(crate) fn has_scheduler(&self) -> bool {
+        self.setup.workloads == Workloads::Scheduler
+    }
+
+    /// Returns the defect that keeps the scheduler from using the machine, if it has one.
+    pub(crate) fn join_defect(&self, machine: &Machine) -> Option<Defect> {
+        let defect = machine.defect.filter(|_| self.setup.pools[machine.pool].has_queue());
+        defect.filter(|defect| matches!(defect, Defect::NeverJoins | Defect::IsRejected))
+    }
+
+    fn waiting_work(&self, pool: usize) -> impl Iterator<Item = WaitingWork> {
+        let jobs = move |id: String, count: u32, gpus: u64| WaitingWork {
+            id,
+            count,
+            partitions: vec![pool_name(pool)],
+            nodes: 1,
+            per_node: [("gres/gpu".to_owned(), gpus)].into(),
+            is_exclusive: true,
+            ..WaitingWork::default()
+        };
+        let waiting = self.pools[pool].unplaceable.iter().enumerate();
+        let waiting = waiting.filter(|(_, one)| one.until > self.now).map(move |(index, one)| {
+            jobs(format!("job {pool}-{index}"), one.count, if one.is_evident { 64 } else { 1 })
+        });
+        let all = waiting.chain([jobs(format!("job {pool}"), self.pools[pool].queue, 1)]);
+        all.filter(move |work| work.count > 0 && self.setup.pools[pool].has_queue())
+    }
+
+    fn set_cordon(&mut self, id: &str, reason: Option<&str>) {
+        let Some(number) = self.number_of(id) else { return };
+        self.machines[number].cordon = reason.map(str::to_owned);
+    }
+
+    fn scheduler_node(&self, machine: &Machine) -> SchedulerNode {
+        let job = |job: Job| Work {
+            id: format!("job {}{:03}", machine.number, machine.jobs),
+            gpus: if job.holds_all_gpus { GPUS } else { 1 },
+            ..Work::default()
+        };
+        let is_held = machine.hold.is_some_and(|hold| hold.is_in_scheduler);
+        let is_rejected = self.join_defect(machine) == Some(Defect::IsRejected);
+        let rejection = is_rejected.then(|| "Low RealMemory".to_owned());
+        let is_starting = machine.first_registered_at.is_none_or(|at| self.now < at + MINUTE);
+        let is_down = is_starting || !machine.is_reachable(self.now);
+        SchedulerNode {
+            not_ready: rejection.clone().or_else(|| is_down.then(|| "Not responding".to_owned())),
+            is_cordoned_automatically: is_rejected && !is_held,
+            name: machine.id.clone(),
+            machine_ids: vec![machine.id.clone()],
+            partitions: vec![pool_name(machine.pool)],
+            is_there: true,
+            is_responding: machine.is_reachable(self.now),
+            is_dynamic: true,
+            cordoned_by_us: machine.cordon.clone(),
+            cordoned_by_others: is_held.then(|| "maintenance".to_owned()).or(rejection),
+            gpus: Some(GPUS),
+            work: machine.listed_job(self.now).map(job).into_iter().collect(),
+            ..SchedulerNode::default()
+        }
+    }
+}
+
+impl SharedWorld {
+    fn call_scheduler<T>(&self, call: impl FnOnce(&mut World) -> T) -> Result<T, SchedulerError> {
+        let mut world = self.lock();
+        if world.scheduler_down_until > world.now {
+            return Err(SchedulerError::Failed("the scheduler does not respond".to_owned()));
+        }
+        Ok(call(&mut world))
+    }
+}
+
+#[async_trait]
+impl Scheduler for SharedWorld {
+    fn name(&self) -> &'static str {
+        "Slurm"
+    }
+
+    async fn snapshot(&self) -> Result<Snapshot, SchedulerError> {
+        self.call_scheduler(|world| {
+            let has_joined = |one: &&Machine| {
+                one.reachable_at > 0 && world.join_defect(one) != Some(Defect::NeverJoins)
+            };
+            let listed = world.machines.iter().filter(|one| !one.is_removed_from_scheduler);
+            let nodes = listed.filter(has_joined).map(|one| world.scheduler_node(one)).collect();
+            let waiting = (0..world.pools.len()).flat_map(|pool| world.waiting_work(pool));
+            Snapshot { nodes, waiting: waiting.collect(), warning: None }
+        })
+    }
+
+    async fn hold(&self, node: &str, reason: &str) -> Result<(), SchedulerError> {
+        self.call_scheduler(|world| world.set_cordon(node, Some(reason)))
+    }
+
+    async fn release(&self, node: &str) -> Result<(), SchedulerError> {
+        self.call_scheduler(|world| world.set_cordon(node, None))
+    }
+
+    async fn evict(&self, node: &str, eviction: Eviction) -> Result<(), SchedulerError> {
+        self.call_scheduler(|world| {
+            let is_busy = |number: &usize| world.machines[*number].listed_job(world.now).is_some();
+            if let Some(number) = world.number_of(node).filter(is_busy)
+                && eviction == Eviction::Everything
+            {
+                world.disrupt(number, Act::Evict, world.now);
+            }
+        })
+    }
+
+    async fn remove(&self, node: &str) -> Result<(), SchedulerError> {
+        self.call_scheduler(|world| {
+            if let Some(number) = world.number_of(node) {
+                world.machines[number].is_removed_from_scheduler = true;
+            }
+        })
+    }
+}
+
+#[async_trait]
+impl Notifier for SharedWorld {
+    async fn cordon(&self, notice: &Notice) -> Result<(), NotifyError> {
+        self.lock().set_cordon(&notice.node_id, Some(&notice.reason));
+        Ok(())
+    }
+
+    async fn uncordon(&self, notice: &Notice) -> Result<(), NotifyError> {
+        self.lock().set_cordon(&notice.node_id, None);
+        Ok(())
+    }
+
+    async fn drain(&self, notice: &Notice) -> Result<(), NotifyError> {
+        self.cordon(notice).await
+    }
+
+    async fn drain_status(&self, node_id: &str) -> Result<DrainStatus, NotifyError> {
+        let world = self.lock();
+        if world.webhook_down_until > world.now {
+            return Err(NotifyError::Failed("the webhook does not respond".to_owned()));
+        }
+        let job =
+            world.number_of(node_id).and_then(|one| world.machines[one].listed_job(world.now));
+        Ok(DrainStatus { drained: job.is_none(), message: String::new() })
+    }
+}
