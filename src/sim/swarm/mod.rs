@@ -8,6 +8,7 @@
 //! | `generate` | generates a scenario from a seed |
 //! | `world/` | machines, their agents, the cloud and the workload system |
 //! | `control_plane` | the state machine, the API's handlers and the controllers, without tasks or timers |
+//! | `agent_link` | delivers the agents' calls to the control plane |
 //! | `faults`, `operator` | perform a scenario's events |
 //! | `oracle/` | the invariants |
 //! | `coverage` | counts which decisions of the safety gate the runs exercise |
@@ -17,6 +18,7 @@
 //!
 //! Everything runs on the caller's thread, so a scenario always has the same outcome.
 
+mod agent_link;
 mod control_plane;
 mod coverage;
 mod error;

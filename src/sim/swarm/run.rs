@@ -2,6 +2,7 @@ use bytes::Bytes;
 use navarch_proto::fleet::{ScalePool, proposal::Kind};
 
 use super::{
+    agent_link::AgentLink,
     control_plane::ControlPlane,
     coverage::Coverage,
     error::SwarmError,
@@ -10,7 +11,7 @@ use super::{
     scenario::{Action, Command, Event, Fault, Scenario, flow},
     setup::pool_name,
     time::{MINUTE, NEVER, SECOND, START, after, elapsed},
-    world::{AgentLink, SharedWorld},
+    world::SharedWorld,
 };
 
 /// The simulation's time step while there is activity. It doubles after each step without activity.

@@ -3,7 +3,7 @@
 use navarch_fleet::FleetState;
 use navarch_proto::fleet::FailureKind;
 
-use super::{Finding, Invariant, Oracle, REACTION, wanted};
+use super::{Finding, Invariant, Oracle, REACTION, queries::wanted};
 use crate::swarm::{
     scenario::{NoticeKind, PlannedWork, Remedy, RolloutOrder},
     setup::PoolSetup,

@@ -6,7 +6,10 @@ use std::collections::BTreeMap;
 use navarch_fleet::{FleetState, LogTime};
 use navarch_proto::{api::NodeStatus, timestamp::to_unix_ms};
 
-use super::{Finding, Invariant, Oracle, REACTION, states::is_stopped, status};
+use super::{
+    Finding, Invariant, Oracle, REACTION,
+    queries::{is_stopped, status},
+};
 use crate::swarm::{
     scenario::Remedy,
     setup::Workloads,

@@ -4,6 +4,7 @@
 
 mod acts;
 mod jobs;
+mod queries;
 mod rollouts;
 mod states;
 
@@ -16,11 +17,11 @@ use navarch_fleet::FleetState;
 use navarch_proto::api::NodeStatus;
 use serde::Serialize;
 
+use self::queries::{status, wanted};
 use super::{
     scenario::flow,
-    setup::pool_name,
     time::{MINUTE, elapsed},
-    world::{Machine, World},
+    world::World,
 };
 
 /// How long Navarch may take to react to a change, such as a fault or an operator's command.
@@ -149,18 +150,4 @@ impl Oracle {
             }
         }
     }
-}
-
-fn status(machine: &Machine, fleet: &FleetState) -> NodeStatus {
-    fleet.node(&machine.id).map_or(NodeStatus::Unknown, |node| node.status())
-}
-
-fn target(fleet: &FleetState, pool: usize) -> usize {
-    fleet.pool(&pool_name(pool)).map_or(0, |pool| pool.target as usize)
-}
-
-/// Returns how many machines a pool needs for its target and its spares.
-fn wanted(world: &World, fleet: &FleetState, pool: usize) -> usize {
-    let setup = &world.setup.pools[pool];
-    (target(fleet, pool) + setup.spares as usize).min(setup.max_nodes as usize)
 }

@@ -5,7 +5,11 @@ use std::collections::BTreeSet;
 use navarch_fleet::{Cause, FleetState, MemberState, Node, RolloutState};
 use navarch_proto::api::NodeStatus;
 
-use super::{Finding, Invariant, Oracle, jobs::LOST, wanted};
+use super::{
+    Finding, Invariant, Oracle,
+    jobs::LOST,
+    queries::{has_losses, wanted},
+};
 use crate::swarm::{
     setup::pool_name,
     world::{Machine, World},
@@ -117,7 +121,7 @@ pub(super) fn is_stalled(world: &World, fleet: &FleetState, pool: usize) -> Opti
         && rollout.count(MemberState::InProgress) == 0
         && world.members(pool).count() == wanted(world, fleet, pool)
         && world.live().filter(|one| one.pool == pool).all(is_fine)
-        && !super::states::has_losses(world, pool);
+        && !has_losses(world, pool);
     let message = || format!("the rollout of {} is not making progress", pool_name(pool));
     is_stalled.then(|| (Invariant::RolloutsProgress, message()))
 }

@@ -1,9 +1,13 @@
 //! The invariants about states that must not occur, or must not persist.
 
-use navarch_fleet::{FleetState, LogTime, RolloutState};
+use navarch_fleet::{FleetState, RolloutState};
 use navarch_proto::api::NodeStatus;
 
-use super::{Finding, Invariant, Oracle, REACTION, rollouts::is_in_turn, status, target, wanted};
+use super::{
+    Finding, Invariant, Oracle, REACTION,
+    queries::{has_losses, is_stopped, status, target, wanted},
+    rollouts::is_in_turn,
+};
 use crate::swarm::{
     scenario::{Defect, Remedy},
     setup::{Preflight, Workloads, pool_name},
@@ -247,14 +251,6 @@ fn ignores_queue(world: &World, fleet: &FleetState, pool: usize) -> Option<Findi
     is_ignored.then(|| (Invariant::PoolsRecover, message()))
 }
 
-/// Returns whether the operator or a breaker has stopped Navarch from changing the pool.
-pub(super) fn is_stopped(world: &World, fleet: &FleetState, pool: usize) -> bool {
-    let now = LogTime::from_ms(world.now);
-    world.setup.observe
-        || world.pools[pool].paused_since.is_some()
-        || fleet.breakers().any(|(_, breaker)| breaker.is_open(now))
-}
-
 fn has_surplus(world: &World, fleet: &FleetState, pool: usize) -> Option<Finding> {
     let is_idle = |machine: &&Machine| machine.job.is_none();
     let usable = world.members(pool).filter(|machine| {
@@ -299,10 +295,4 @@ fn is_short(world: &World, fleet: &FleetState, pool: usize) -> Option<Finding> {
     let is_short = world.members(pool).filter(is_accounted_for).count() < target(fleet, pool);
     let message = || format!("{name} has been below its target size for no valid reason");
     (is_short && !cannot_launch).then(|| (Invariant::PoolsRecover, message()))
-}
-
-/// Returns whether the pool has lost machines recently, which limits its replacement launches.
-pub(super) fn has_losses(world: &World, pool: usize) -> bool {
-    let is_recent = |at: u64| world.now < at + 2 * HOUR;
-    world.machines.iter().any(|one| one.pool == pool && one.terminated_at.is_some_and(is_recent))
 }

@@ -2,7 +2,6 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use navarch_reports::idle_wait::Processes;
 
-use super::agent::Task;
 use crate::swarm::{
     scenario::{Defect, NoticeKind, Remedy},
     time::MINUTE,
@@ -158,6 +157,18 @@ pub(crate) struct Drain {
 pub(crate) struct Request {
     pub(crate) action: Remedy,
     pub(crate) at: u64,
+}
+
+/// A command that an agent is running.
+#[derive(Clone)]
+pub(crate) struct Task {
+    pub(crate) command_id: String,
+    pub(crate) until: u64,
+    /// Whether the agent waits for idle GPUs before it starts a repair.
+    pub(crate) is_waiting: bool,
+    /// Whether that wait has seen a process.
+    pub(crate) has_seen_process: bool,
+    pub(crate) is_repair: bool,
 }
 
 impl Machine {

@@ -14,7 +14,7 @@ pub(crate) use navarch_host::lock;
 use navarch_proto::api::NodeStatus;
 
 pub(crate) use self::{
-    agent::AgentLink,
+    agent::Outcome,
     cloud::Cloud,
     machine::{Drain, GpuFault, Hold, Job, Machine, Notice, Request},
 };

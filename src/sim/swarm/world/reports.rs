@@ -20,7 +20,7 @@ use super::{
 use crate::swarm::{scenario::NoticeKind, setup::INSTANCE_TYPE, time::SECOND};
 
 impl Machine {
-    pub(super) fn registration(&self, allows_repairs: bool) -> RegisterNodeRequest {
+    pub(crate) fn registration(&self, allows_repairs: bool) -> RegisterNodeRequest {
         let gpu = |index: u32| GpuInfo {
             index: index.cast_signed(),
             uuid: self.gpu_uuid(index),
@@ -55,7 +55,7 @@ impl Machine {
         }
     }
 
-    pub(super) fn heartbeat(&mut self, now: u64) -> HeartbeatRequest {
+    pub(crate) fn heartbeat(&mut self, now: u64) -> HeartbeatRequest {
         let processes = self.processes(now);
         let in_use = matches!(processes, Processes::Listed(1..));
         let error = if processes == Processes::Unknown { "the driver is not loaded" } else { "" };
@@ -72,7 +72,7 @@ impl Machine {
     }
 
     /// Returns whether the agent has yet to report a fault, or a new or ended interruption notice.
-    pub(super) fn has_unreported(&self, now: u64) -> bool {
+    pub(crate) fn has_unreported(&self, now: u64) -> bool {
         let has_changed = |notice: &Notice| match notice.reported_at {
             None => notice.is_active(now),
             Some(_) => {
@@ -85,7 +85,7 @@ impl Machine {
 
     /// Builds a health report. XIDs and interruption notices are events, which are sent once. An
     /// agent newer than release 0.2.0 also lists all current notices.
-    pub(super) fn report(&mut self, now: u64, is_level_2: bool) -> ReportHealthRequest {
+    pub(crate) fn report(&mut self, now: u64, is_level_2: bool) -> ReportHealthRequest {
         let checks_machine = is_level_2 && !self.has_old_agent && self.number % 2 == 1;
         let mut results = if checks_machine { self.machine_checks(now) } else { Vec::new() };
         let fails =

@@ -1,0 +1,38 @@
+//! Queries about machines and pools that several invariants use.
+
+use navarch_fleet::{FleetState, LogTime};
+use navarch_proto::api::NodeStatus;
+
+use crate::swarm::{
+    setup::pool_name,
+    time::HOUR,
+    world::{Machine, World},
+};
+
+pub(super) fn status(machine: &Machine, fleet: &FleetState) -> NodeStatus {
+    fleet.node(&machine.id).map_or(NodeStatus::Unknown, |node| node.status())
+}
+
+pub(super) fn target(fleet: &FleetState, pool: usize) -> usize {
+    fleet.pool(&pool_name(pool)).map_or(0, |pool| pool.target as usize)
+}
+
+/// Returns how many machines a pool needs for its target and its spares.
+pub(super) fn wanted(world: &World, fleet: &FleetState, pool: usize) -> usize {
+    let setup = &world.setup.pools[pool];
+    (target(fleet, pool) + setup.spares as usize).min(setup.max_nodes as usize)
+}
+
+/// Returns whether the operator or a breaker has stopped Navarch from changing the pool.
+pub(super) fn is_stopped(world: &World, fleet: &FleetState, pool: usize) -> bool {
+    let now = LogTime::from_ms(world.now);
+    world.setup.observe
+        || world.pools[pool].paused_since.is_some()
+        || fleet.breakers().any(|(_, breaker)| breaker.is_open(now))
+}
+
+/// Returns whether the pool has lost machines recently, which limits its replacement launches.
+pub(super) fn has_losses(world: &World, pool: usize) -> bool {
+    let is_recent = |at: u64| world.now < at + 2 * HOUR;
+    world.machines.iter().any(|one| one.pool == pool && one.terminated_at.is_some_and(is_recent))
+}
