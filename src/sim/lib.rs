@@ -8,7 +8,8 @@
 //! | `training/`, `losses` | training jobs, their failures, and the GPU-hours lost to them |
 //! | `run`, `snapshot`, `verdicts` | runs a scenario, samples the fleet and evaluates assertions |
 //! | `target` | the interface to the control plane under test |
-//! | `scene/` | runs a scenario against an in-process control plane, on a fake clock |
+//! | `replica` | an in-process control plane with the real API handlers |
+//! | `scene/` | runs a scenario against that control plane, on a fake clock |
 //! | `live/` | runs a scenario against a real group, in real time |
 //! | `report/` | HTML and JSON reports |
 //! | `swarm/` | the swarm test, which checks invariants in random scenarios of its own format |
@@ -20,6 +21,7 @@
 mod error;
 mod live;
 mod losses;
+mod replica;
 mod report;
 mod run;
 mod scenario;

@@ -19,10 +19,10 @@ const REASON: &str = "by the scenario";
 impl Scene {
     /// Executes a step. Returns a description of the result, or an error message.
     pub(crate) async fn act(&self, step: &Step) -> Result<String, String> {
-        let now_ms = self.store.log_time_ms();
+        let now_ms = self.replica.store.log_time_ms();
         match step {
             Step::Load(load) => {
-                let now_ms = self.store.clock().wall_ms();
+                let now_ms = self.replica.store.clock().wall_ms();
                 self.agents.loads.begin(&load.pool, (load.to, load.over_ms), now_ms);
                 Ok(String::new())
             }
@@ -117,7 +117,7 @@ impl Scene {
             is_in_service(node) && self.agents.is_fault_free(node.id.as_str()) == Some(true)
         };
         let ids = self.choose(choice, well);
-        let now_ms = self.store.clock().wall_ms();
+        let now_ms = self.replica.store.clock().wall_ms();
         let fleet = self.fleet();
         for id in &ids {
             self.agents.fail(id, failure, now_ms);
@@ -134,7 +134,7 @@ impl Scene {
     fn revive(&self, choice: &Choice) -> String {
         let faulty = |node: &Node| self.agents.is_fault_free(node.id.as_str()) == Some(false);
         let ids = self.choose(choice, faulty);
-        let now_ms = self.store.clock().wall_ms();
+        let now_ms = self.replica.store.clock().wall_ms();
         ids.iter().for_each(|id| self.agents.revive(id, now_ms));
         ids.join(", ")
     }

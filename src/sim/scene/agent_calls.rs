@@ -22,17 +22,17 @@ impl Scene {
         let interval_ms = interval_hint_ms(&settings, fleet.node_count());
         // Drop the fleet state before the calls, so that the state machine need not copy it.
         drop(fleet);
-        let now_ms = self.store.clock().wall_ms();
+        let now_ms = self.replica.store.clock().wall_ms();
         for message in self.agents.due_messages(&settings, interval_ms, now_ms) {
             match message {
                 AgentMessage::Register(request) => self.register(*request).await,
                 AgentMessage::Heartbeat(node_id, metrics) => {
                     let request =
                         HeartbeatRequest { node_id, metrics: Some(metrics), ..Default::default() };
-                    is_accepted(self.api.heartbeat(request).await);
+                    is_accepted(self.replica.api.heartbeat(request).await);
                 }
                 AgentMessage::Report(report) => {
-                    is_accepted(self.api.report_health(report).await);
+                    is_accepted(self.replica.api.report_health(report).await);
                 }
             }
         }
@@ -51,7 +51,7 @@ impl Scene {
             let requests = workload.advance(&fleet, self.start_ms + self.now_ms);
             let has_acted = !requests.acknowledgments.is_empty() || !requests.uncordons.is_empty();
             for request in requests.acknowledgments {
-                is_accepted(self.api.ack_command(request).await);
+                is_accepted(self.replica.api.ack_command(request).await);
             }
             for uncordon in requests.uncordons {
                 self.propose(Kind::UncordonNode(uncordon)).await?;
@@ -69,7 +69,7 @@ impl Scene {
             let helps = command
                 .repair()
                 .is_none_or(|action| self.agents.repair(command.node_id.as_str(), action));
-            is_accepted(self.api.ack_command(acknowledgement(command, helps)).await);
+            is_accepted(self.replica.api.ack_command(acknowledgement(command, helps)).await);
             self.agents.report_now(command.node_id.as_str(), self.start_ms + self.now_ms);
         }
         Ok(())
@@ -78,8 +78,12 @@ impl Scene {
     /// Registers a node. If the registration is rejected, the agent retries later.
     async fn register(&self, request: RegisterNodeRequest) {
         let id = request.node_id.clone();
-        if is_accepted(self.api.register_node(request).await) {
-            self.agents.registered(&id, self.fleet().settings(), self.store.clock().wall_ms());
+        if is_accepted(self.replica.api.register_node(request).await) {
+            self.agents.registered(
+                &id,
+                self.fleet().settings(),
+                self.replica.store.clock().wall_ms(),
+            );
         }
     }
 }

@@ -7,31 +7,27 @@ mod spare_invariants;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use navarch_api::LocalApi;
-use navarch_cluster::ReplicaId;
-use navarch_controllers::{ControllerParts, Notifiers, Providers};
+use navarch_controllers::{Notifiers, Providers};
 use navarch_fleet::{FleetState, LogTime, Node, dollars};
 use navarch_host::{Clock, FakeClock, SharedRng, SystemSpawner};
-use navarch_notify::{NotificationTargets, Observers};
+use navarch_notify::NotificationTargets;
 use navarch_proto::{
     api::FleetEvent,
     fleet::{ApplyFleetSpec, FleetSpec, proposal::Kind},
 };
 use navarch_provider::Provider;
-use navarch_scaling::{
-    Autoscalers,
-    metrics_source::{Heartbeats, Pushed, Sources},
-};
+use navarch_scaling::metrics_source::{Pushed, Sources};
 use navarch_store::{
-    Author, Committed, FleetMachine, FleetStore, LocalGroup, ProposeError,
+    Author, Committed, FleetMachine, ProposeError,
     leader::{Leader, LeaderParts, Reports},
-    liveness::{Liveness, interval_hint_ms},
+    liveness::interval_hint_ms,
 };
 use tokio_util::sync::CancellationToken;
 
 use self::spare_invariants::SpareInvariants;
 use super::{
     error::SimError,
+    replica::Replica,
     scenario::{CloudPlan, Scenario, step::Step},
     snapshot::{PoolSnapshot, Snapshot},
     target::SimulationTarget,
@@ -53,8 +49,6 @@ const WAKE_MS: u64 = 2 * TICK_MS;
 /// How often the fake clock yields to other tasks before time moves on. The count must cover the
 /// longest chain of tasks that wake each other.
 const YIELDS_PER_STEP: usize = 16;
-/// Timeout for proposals. Proposals never block in a simulation.
-const PROPOSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of events per read.
 const EVENT_BATCH_SIZE: usize = 100_000;
 
@@ -62,12 +56,10 @@ const EVENT_BATCH_SIZE: usize = 100_000;
 /// clock.
 pub(super) struct Scene {
     time: Arc<FakeClock>,
-    pub(super) store: FleetStore,
-    liveness: Arc<Liveness>,
+    replica: Replica,
     pub(super) agents: Arc<Agents>,
     pub(super) clouds: BTreeMap<String, Arc<Cloud>>,
     bills: Arc<CostReport>,
-    api: LocalApi,
     /// The random number generator that selects the nodes for a timeline step.
     pub(super) rng: SharedRng,
     start_ms: u64,
@@ -83,9 +75,6 @@ impl Scene {
     pub(super) async fn start(scenario: &Scenario) -> Result<Self, SimError> {
         let time = FakeClock::settling(scenario.start_ms, YIELDS_PER_STEP);
         let clock = Clock::fake(Arc::clone(&time));
-        let (machine, views) = FleetMachine::new();
-        let group = LocalGroup::new(Box::new(machine), 1, clock.clone());
-        let store = FleetStore::new(group.replica(ReplicaId(1)), views, clock.clone());
         // Each component gets a separate random stream, so that an extra draw in one does not
         // affect the others.
         let rng =
@@ -108,15 +97,13 @@ impl Scene {
             scenario.training.as_ref().zip(context.hardware.clone()).map(|(plan, hardware)| {
                 Workload::new(scenario, plan, hardware, Arc::clone(&agents), &[3, 4].map(rng))
             });
-        let liveness = Arc::<Liveness>::default();
+        let (machine, views) = FleetMachine::new();
         let spawner = Arc::clone(&context.spawner);
         let scene = Self {
-            api: LocalApi::new(store.clone(), Arc::clone(&liveness), spawner, rng(5)),
+            replica: Replica::new(Box::new(machine), views, clock, spawner, rng(5)),
             workload,
             invariants: SpareInvariants::default(),
             time,
-            store,
-            liveness,
             agents,
             clouds: clouds(scenario, &context),
             bills: Arc::clone(&context.bills),
@@ -126,7 +113,7 @@ impl Scene {
             stop: CancellationToken::new(),
         };
         scene.lead(&context, rng(2));
-        group.elect(Some(ReplicaId(1)));
+        scene.replica.elect();
         scene.time.advance(Duration::ZERO).await;
         scene.apply(&scenario.config.fleet, false).await?;
         Ok(scene)
@@ -140,14 +127,9 @@ impl Scene {
             Ok(Arc::clone(cloud) as Arc<dyn Provider>)
         });
         let providers = Providers::built_by(build, "simulation".to_owned(), context.clock.clone());
-        let liveness = Arc::clone(&self.liveness);
-        let providers = Arc::new(providers.with_chance(rng));
         // The simulation has only pushed metrics and heartbeat metrics. Prometheus is not
         // simulated.
-        let metrics = Sources::new(context.clock.clone())
-            .with(Arc::new(Pushed::default()))
-            .with(Arc::new(Heartbeats::new(Arc::clone(&liveness))));
-        let metrics = Arc::new(metrics);
+        let metrics = Sources::new(context.clock.clone()).with(Arc::new(Pushed::default()));
         // No real workload system is notified about simulated nodes. The drains of a pool without
         // jobs therefore finish immediately.
         let mut notifiers = Notifiers::built_by(Box::new(|_| Ok(NotificationTargets::noop())));
@@ -155,17 +137,10 @@ impl Scene {
             notifiers =
                 notifiers.with_schedulers(Box::new(move |_| Ok(Arc::clone(&scheduler) as _)));
         }
-        let parts = ControllerParts {
-            liveness: Arc::clone(&liveness),
-            providers,
-            metrics,
-            autoscalers: Autoscalers::default(),
-            notifiers: Arc::new(notifiers),
-            observers: Observers::default(),
-        };
+        let parts = self.replica.controller_parts(providers.with_chance(rng), notifiers, metrics);
         let parts = LeaderParts {
-            ledger: self.store.clone(),
-            liveness,
+            ledger: self.replica.store.clone(),
+            liveness: Arc::clone(&self.replica.liveness),
             controllers: Arc::new(move || navarch_controllers::all(&parts)),
             reports: Reports::default(),
             spawner: Arc::clone(&context.spawner),
@@ -177,13 +152,12 @@ impl Scene {
     }
 
     pub(super) fn fleet(&self) -> Arc<FleetState> {
-        self.store.view().fleet
+        self.replica.store.view().fleet
     }
 
     /// Submits a proposal with the actor `operator`.
     pub(super) async fn propose(&self, kind: Kind) -> Result<Committed, ProposeError> {
-        let deadline = self.store.clock().now() + PROPOSE_TIMEOUT;
-        self.store.propose(kind, &Author::caller("operator"), deadline).await
+        self.replica.propose(kind, &Author::caller("operator")).await
     }
 
     pub(super) async fn apply(&self, spec: &FleetSpec, force: bool) -> Result<(), SimError> {
@@ -201,7 +175,7 @@ impl Scene {
     fn skip(&mut self, ms: u64) {
         self.time.skip(Duration::from_millis(ms));
         self.now_ms += ms;
-        let (fleet, log_ms) = (self.fleet(), self.store.log_time_ms());
+        let (fleet, log_ms) = (self.fleet(), self.replica.store.log_time_ms());
         let interval_ms = interval_hint_ms(fleet.settings(), fleet.node_count());
         self.agents.skip_to(
             fleet.settings(),
@@ -209,7 +183,7 @@ impl Scene {
             self.start_ms + self.now_ms,
             |id, age_ms, metrics| {
                 if let Some(node) = fleet.node(id) {
-                    self.liveness.record_heartbeat(
+                    self.replica.liveness.record_heartbeat(
                         node.number,
                         log_ms - age_ms,
                         Some(metrics),
@@ -227,7 +201,7 @@ impl Scene {
         nodes: impl Iterator<Item = &'a Arc<Node>>,
     ) -> Option<f64> {
         let reported =
-            |node: &'a Arc<Node>| self.liveness.last_seen(fleet, node.number)?.utilization;
+            |node: &'a Arc<Node>| self.replica.liveness.last_seen(fleet, node.number)?.utilization;
         let (sum, count) = nodes
             .filter_map(reported)
             .fold((0.0, 0_u32), |(sum, count), one| (sum + f64::from(one), count + 1));

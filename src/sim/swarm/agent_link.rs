@@ -30,7 +30,7 @@ impl AgentLink<'_> {
         for number in 0..world.machines.len() {
             if world.machines[number].has_live_agent(world.now) && self.register(world, number) {
                 let heartbeat = world.machines[number].heartbeat(world.now);
-                let _ = self.plane.finish(self.plane.api.heartbeat(heartbeat));
+                let _ = self.plane.finish(self.plane.api().heartbeat(heartbeat));
                 self.run_command(world, number);
                 self.report(&mut world.machines[number], world.now);
             }
@@ -43,7 +43,7 @@ impl AgentLink<'_> {
         if !machine.is_registered || self.plane.fleet().node(&machine.id).is_none() {
             let request = machine.registration(world.setup.agent_repairs);
             machine.is_registered =
-                self.plane.finish(self.plane.api.register_node(request)).is_ok();
+                self.plane.finish(self.plane.api().register_node(request)).is_ok();
             machine.has_news = true;
         }
         if machine.is_registered {
@@ -72,7 +72,7 @@ impl AgentLink<'_> {
         let report = machine.report(now, fleet.has_operations());
         // Drop the fleet state before the call, so that the state machine need not copy it.
         drop(fleet);
-        let _ = self.plane.finish(self.plane.api.report_health(report));
+        let _ = self.plane.finish(self.plane.api().report_health(report));
     }
 
     fn run_command(&self, world: &mut World, number: usize) {
@@ -89,7 +89,7 @@ impl AgentLink<'_> {
                 .plane
                 .propose(&actor, Kind::MarkDelivered(MarkDelivered { node_id, command_ids }));
         }
-        let is_stopped = self.plane.api.polled(&command).parameters.contains_key(STOP_REASON);
+        let is_stopped = self.plane.api().polled(&command).parameters.contains_key(STOP_REASON);
         let Some(outcome) = world.execute(number, &command, is_stopped) else { return };
         let machine = &mut world.machines[number];
         let (result, error) = match outcome {
@@ -101,7 +101,7 @@ impl AgentLink<'_> {
         machine.attempts_not_run = if could_not_run { machine.attempts_not_run + 1 } else { 0 };
         machine.task = None;
         machine.has_news |= !machine.has_old_agent;
-        let _ = self.plane.finish(self.plane.api.ack_command(AckCommandRequest {
+        let _ = self.plane.finish(self.plane.api().ack_command(AckCommandRequest {
             node_id,
             command_id,
             result: result.into(),

@@ -12,22 +12,18 @@ use std::{
 use bytes::Bytes;
 use futures::{FutureExt as _, future::BoxFuture};
 use navarch_api::LocalApi;
-use navarch_cluster::{ApplyFault, InstallError, ReplicaId, StateMachine, StateSnapshot};
+use navarch_cluster::{ApplyFault, InstallError, StateMachine, StateSnapshot};
 use navarch_controllers::{ControllerParts, Notifiers, Providers};
 use navarch_fleet::FleetState;
 use navarch_host::{Clock, FakeClock, SharedRng, Spawner, TaskHandle};
-use navarch_notify::{NotificationTargets, Observers};
+use navarch_notify::NotificationTargets;
 use navarch_proto::fleet::{
     ApplyFleetSpec, BeginAdoption, OpenSession, SetLevel, TerminateInstance, proposal::Kind,
 };
-use navarch_scaling::{
-    Autoscalers,
-    metrics_source::{Heartbeats, Sources},
-};
+use navarch_scaling::metrics_source::Sources;
 use navarch_store::{
-    Author, Committed, FleetMachine, FleetStore, LeadershipState, LocalGroup, ProposeError, View,
+    Author, Committed, FleetMachine, LeadershipState, ProposeError, View,
     leader::{Controller, LeaderSession},
-    liveness::Liveness,
 };
 
 use super::{
@@ -36,6 +32,7 @@ use super::{
     time::{MINUTE, START},
     world::{SharedWorld, lock},
 };
+use crate::replica::Replica;
 
 /// The value of the cluster label on the fleet's machines.
 pub(crate) const CLUSTER: &str = "swarm";
@@ -47,9 +44,8 @@ const LEVEL_CONTROLLER: &str = "level";
 pub(crate) struct ControlPlane {
     time: Arc<FakeClock>,
     machine: SharedMachine,
-    store: FleetStore,
+    replica: Replica,
     parts: ControllerParts,
-    pub(crate) api: LocalApi,
     controllers: Vec<ScheduledController>,
 }
 
@@ -71,9 +67,9 @@ impl ControlPlane {
             entries: Arc::default(),
             is_restored: Arc::default(),
         };
-        let group = LocalGroup::new(Box::new(machine.clone()), 1, clock.clone());
-        group.elect(Some(ReplicaId(1)));
-        let store = FleetStore::new(group.replica(ReplicaId(1)), views, clock.clone());
+        let (spawner, ids) = (Arc::new(NoTasks), SharedRng::seeded(!seed));
+        let replica = Replica::new(Box::new(machine.clone()), views, clock.clone(), spawner, ids);
+        replica.elect();
         let [cloud, webhook, scheduler] = [(); 3].map(|()| Arc::new(world.clone()));
         let providers = Providers::built_by(
             Box::new(move |_| Ok(Arc::clone(&cloud) as _)),
@@ -84,30 +80,22 @@ impl ControlPlane {
             Ok(NotificationTargets { notifier: Arc::clone(&webhook) as _, health: None })
         }))
         .with_schedulers(Box::new(move |_| Ok(Arc::clone(&scheduler) as _)));
-        let liveness = Arc::<Liveness>::default();
-        let heartbeats = Arc::new(Heartbeats::new(Arc::clone(&liveness)));
-        let (spawner, ids) = (Arc::new(NoTasks), SharedRng::seeded(!seed));
-        let api = LocalApi::new(store.clone(), Arc::clone(&liveness), spawner, ids);
-        let parts = ControllerParts {
-            liveness,
-            providers: Arc::new(providers.with_chance(SharedRng::seeded(seed))),
-            metrics: Arc::new(Sources::new(clock).with(heartbeats)),
-            autoscalers: Autoscalers::default(),
-            notifiers: Arc::new(notifiers),
-            observers: Observers::default(),
-        };
-        Self { time, machine, store, parts, api, controllers: Vec::new() }
+        let providers = providers.with_chance(SharedRng::seeded(seed));
+        let parts = replica.controller_parts(providers, notifiers, Sources::new(clock));
+        Self { time, machine, replica, parts, controllers: Vec::new() }
     }
 
     /// Opens a leader session with new controllers, as after a change of leader.
     pub(crate) fn open_session(&mut self) -> Result<(), SwarmError> {
-        self.store.set_leadership_state(LeadershipState::Opening);
+        self.replica.store.set_leadership_state(LeadershipState::Opening);
         let open = OpenSession { wall_clock_ms: self.now(), ..OpenSession::default() };
         let opened = self.require("open a leader session", Kind::OpenSession(open))?.accepted;
-        self.store.session_clock().open(opened.log_time_ms);
+        self.replica.store.session_clock().open(opened.log_time_ms);
         self.parts.liveness.open_session(opened.log_time_ms);
-        self.store.set_leadership_state(LeadershipState::Leading { session: opened.session });
-        let leader = LeaderSession::new(opened.session, self.store.clone(), Duration::MAX);
+        self.replica
+            .store
+            .set_leadership_state(LeadershipState::Leading { session: opened.session });
+        let leader = LeaderSession::new(opened.session, self.replica.store.clone(), Duration::MAX);
         let controllers = navarch_controllers::all(&self.parts).into_iter();
         self.controllers = controllers
             .filter(|controller| controller.name() != LEVEL_CONTROLLER)
@@ -140,11 +128,11 @@ impl ControlPlane {
     /// Restores the fleet state from a snapshot of `backup`, which pauses the fleet in adopt mode.
     pub(crate) fn restore(&mut self, backup: &View) -> Result<(), SwarmError> {
         let failed = |reason| SwarmError::Rejected { step: "restore a snapshot", reason };
-        let (mut bytes, index) = (Vec::new(), self.store.view().index);
+        let (mut bytes, index) = (Vec::new(), self.replica.store.view().index);
         backup.fleet.write_snapshot(&mut bytes).map_err(|error| failed(error.to_string()))?;
         self.machine.install(index, &mut &bytes[..]).map_err(|error| failed(error.to_string()))?;
         self.machine.batch_applied(index);
-        self.store.set_leadership_state(LeadershipState::Following);
+        self.replica.store.set_leadership_state(LeadershipState::Following);
         let begin = BeginAdoption {
             machine_tag: CLUSTER.to_owned(),
             snapshot_index: backup.index,
@@ -190,8 +178,7 @@ impl ControlPlane {
     }
 
     fn submit(&self, kind: Kind, author: &Author) -> Result<Committed, ProposeError> {
-        let deadline = self.store.clock().now() + Duration::from_secs(10);
-        self.finish(self.store.propose(kind, author, deadline))
+        self.finish(self.replica.propose(kind, author))
     }
 
     /// Submits an operator's proposal without which the simulation cannot continue.
@@ -204,16 +191,20 @@ impl ControlPlane {
         finish(&self.time, future)
     }
 
+    pub(crate) fn api(&self) -> &LocalApi {
+        &self.replica.api
+    }
+
     pub(crate) fn view(&self) -> View {
-        self.store.view()
+        self.replica.store.view()
     }
 
     pub(crate) fn fleet(&self) -> Arc<FleetState> {
-        self.store.view().fleet
+        self.replica.store.view().fleet
     }
 
     pub(crate) fn now(&self) -> u64 {
-        self.store.clock().wall_ms()
+        self.replica.store.clock().wall_ms()
     }
 }
 

@@ -54,7 +54,7 @@ impl Context<'_> {
         let node = fleet.node(&self.world.machines[number].id)?;
         let SchedulingState::Draining(shown) = node.administrative else { return None };
         let request = GetOccupancyRequest { node_ids: vec![node.id.to_string()] };
-        let seen = self.plane.finish(self.plane.api.get_occupancy(request)).ok()?.nodes.pop()?;
+        let seen = self.plane.finish(self.plane.api().get_occupancy(request)).ok()?.nodes.pop()?;
         let is_free = shown.drained && seen.state == "free";
         let drain = self.world.machines[number].hold.as_mut()?.drain.as_mut()?;
         if is_free {
@@ -67,7 +67,7 @@ impl Context<'_> {
                 after_deadline: !is_free,
                 force: false,
             };
-            let is_accepted = self.accepts(self.plane.api.terminate_instance(request));
+            let is_accepted = self.accepts(self.plane.api().terminate_instance(request));
             self.world.machines[number].is_given_up = is_accepted;
         }
         Some(())

@@ -107,7 +107,7 @@ impl Context<'_> {
     /// Cordons, drains or uncordons a node. A deadline of 0 means none.
     fn issue(&self, number: usize, command: NodeCommandType, deadline: Option<u32>) -> bool {
         let deadline = deadline.map(|seconds| ("deadline".to_owned(), format!("{seconds}s")));
-        self.accepts(self.plane.api.issue_command(IssueCommandRequest {
+        self.accepts(self.plane.api().issue_command(IssueCommandRequest {
             node_id: self.world.machines[number].id.clone(),
             command_type: command.into(),
             parameters:
@@ -217,7 +217,7 @@ impl Context<'_> {
             Command::CancelOperation { lasts } => {
                 let operation_id = operation_of(&self.world.machines[number], &fleet)?;
                 let cancel = CancelOperationRequest { operation_id, reason };
-                let is_canceled = self.accepts(self.plane.api.cancel_operation(cancel));
+                let is_canceled = self.accepts(self.plane.api().cancel_operation(cancel));
                 if self.plane.fleet().node(&node_id)?.operator_hold().is_some() {
                     self.hold(number, hold, lasts, None);
                 }
@@ -225,7 +225,9 @@ impl Context<'_> {
             }
             Command::RetryOperation => {
                 let operation_id = operation_of(&self.world.machines[number], &fleet)?;
-                self.accepts(self.plane.api.retry_operation(RetryOperationRequest { operation_id }))
+                self.accepts(
+                    self.plane.api().retry_operation(RetryOperationRequest { operation_id }),
+                )
             }
             _ => false,
         };
@@ -262,7 +264,7 @@ impl Context<'_> {
             reason: REASON.to_owned(),
             dry_run: false,
         };
-        if machine.request.is_some() || !self.accepts(self.plane.api.repair_node(request)) {
+        if machine.request.is_some() || !self.accepts(self.plane.api().repair_node(request)) {
             return false;
         }
         self.world.machines[number].request = Some(Request { action, at: self.world.now });
@@ -272,7 +274,7 @@ impl Context<'_> {
     fn pause(&mut self, pool: usize, paused: bool) {
         let (name, reason) = (pool_name(pool), REASON.to_owned());
         let pause = PausePoolRequest { name, paused, reason, duration_ms: 0 };
-        if self.accepts(self.plane.api.pause_pool(pause)) {
+        if self.accepts(self.plane.api().pause_pool(pause)) {
             self.world.pools[pool].paused_since = paused.then_some(self.world.now);
         }
     }
@@ -285,7 +287,7 @@ impl Context<'_> {
             duration_ms: until - self.world.now,
             reason: REASON.to_owned(),
         };
-        if self.accepts(self.plane.api.override_breaker(open)) {
+        if self.accepts(self.plane.api().override_breaker(open)) {
             self.world.pools[pool].breaker_open = (self.world.now, until);
         }
     }
@@ -295,7 +297,7 @@ impl Context<'_> {
         let target = self.plane.fleet().pool(&name).map_or(0, |pool| pool.target);
         let nodes = target.saturating_add_signed(by).clamp(setup.min_nodes, setup.max_nodes);
         let scale = ScalePoolRequest { name, nodes, ..ScalePoolRequest::default() };
-        if self.accepts(self.plane.api.scale_pool(scale)) {
+        if self.accepts(self.plane.api().scale_pool(scale)) {
             self.world.pools[pool].scaled_at = self.world.now;
             if nodes < target {
                 self.world.pools[pool].lowered_at = self.world.now;

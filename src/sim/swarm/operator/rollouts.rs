@@ -50,7 +50,7 @@ impl Context<'_> {
             exclude_unsuitable: true,
             ..StartRolloutRequest::default()
         };
-        let started = self.plane.finish(self.plane.api.start_rollout(request)).ok()?.rollout?;
+        let started = self.plane.finish(self.plane.api().start_rollout(request)).ok()?.rollout?;
         Some(OrderedRollout {
             id: started.id.parse().ok()?,
             order,
@@ -62,7 +62,7 @@ impl Context<'_> {
 
     fn change_rollout(&self, pool: usize, change: Change) -> bool {
         let Some(rollout) = &self.world.pools[pool].rollout else { return false };
-        let (api, rollout_id, reason) = (&self.plane.api, rollout.id.to_string(), String::new());
+        let (api, rollout_id, reason) = (self.plane.api(), rollout.id.to_string(), String::new());
         match change {
             Change::Pause => {
                 self.accepts(api.pause_rollout(PauseRolloutRequest { rollout_id, reason }))
