@@ -4,35 +4,44 @@
 //!
 //! | module | purpose |
 //! |---|---|
-//! | `cloud` | rate-limited calls to cloud providers |
-//! | `notify` | notifications to the workload system and observers |
-//! | `scheduling` | syncs node state to Slurm and Kubernetes, and reads their demand |
-//! | `breaker` | detects lost and failing nodes, and suspends remediation on mass failures |
-//! | `bootstrap` | sets up new machines over SSH |
-//! | `provisioning` | launches instances until each pool reaches its target |
-//! | `operations` | repairs, replaces and removes machines, step by step |
-//! | `replacement` | plans repairs and replacements below feature level 2 |
-//! | `scaling` | sets pool sizes |
-//! | `cleanup` | terminates instances and deletes old records |
-//! | `periods`, `retries` | polling intervals and retry backoff |
-//!
-//! A module imports only from modules listed above it.
+//! | `alert` | raises and sends alerts |
+//! | `breaker` | suspends remediation on mass failures |
+//! | `check` | runs active checks on idle nodes |
+//! | `cost` | the launches still allowed once a pool's cost budget is spent |
+//! | `instance` | launches, sets up, adopts and terminates machines |
+//! | `node` | detects lost nodes, and reports cordons |
+//! | `operation` | drains, repairs, replaces and removes machines, step by step |
+//! | `pool` | sets pool sizes, and manages spares |
+//! | `provider` | rate-limited calls to cloud providers |
+//! | `rollout` | creates the operations of rollouts |
+//! | `scheduler` | syncs node state to Slurm and Kubernetes, and reads their demand |
+//! | `topology` | records the locations of machines |
+//! | `retention` | deletes old records and enforces expiry times |
+//! | `notify`, `ssh` | notification targets and observers; the SSH client |
+//! | `keyed_calls`, `periods`, `reasons`, `retries` | concurrent calls, intervals, limits and backoff |
+//! | `compat` | the rules of older feature levels, and deprecated names |
 
-mod bootstrap;
+mod alert;
 mod breaker;
-mod cleanup;
-mod cloud;
+mod check;
+mod compat;
+mod cost;
+mod instance;
+mod keyed_calls;
+mod node;
 mod notify;
-mod operations;
+mod operation;
 mod periods;
-mod provisioning;
-mod replacement;
+mod pool;
+mod provider;
+mod reasons;
+mod retention;
 mod retries;
-mod scaling;
-mod scheduling;
+mod rollout;
+mod scheduler;
+mod ssh;
+mod topology;
 
-#[cfg(test)]
-mod autoscaling_metrics_test;
 #[cfg(test)]
 mod idle_test;
 #[cfg(test)]
@@ -40,40 +49,35 @@ mod testing;
 
 use std::sync::Arc;
 
-use navarch_breaker::MissingInstances;
 use navarch_notify::Observers;
 use navarch_scaling::{Autoscalers, metrics_source::Sources};
 use navarch_store::{leader::Controller, liveness::Liveness};
 
+#[expect(deprecated, reason = "released names")]
+pub use self::compat::deprecated::{Build, BuildChannels};
 #[doc(hidden)]
 pub use self::{
-    bootstrap::access::SshAccess,
-    notify::{
-        alert_sender::{AlertSender, BuildWebhook},
-        notifiers::BuildScheduler,
-    },
+    alert::alert_sender::{AlertSender, BuildWebhook},
+    notify::notifiers::BuildScheduler,
+    ssh::access::SshAccess,
 };
 use self::{
-    bootstrap::{bootstrapper::Bootstrapper, set_ups::SetUps},
-    breaker::{breaker_controller::Breaker, lost_nodes::LostNodes},
-    notify::keyed_calls::BusyKeys,
-    provisioning::{stale_instances::StaleInstances, unresolved_launches::UnresolvedLaunches},
-    scheduling::{scheduler_nodes, schedulers::Schedulers},
+    breaker::{breaker_controller::Breaker, missing_instances::MissingInstances},
+    instance::{
+        bootstrap::{bootstrapper::Bootstrapper, set_ups::SetUps},
+        launch::{stale_instances::StaleInstances, unresolved_launches::UnresolvedLaunches},
+        orphan::orphans_limit::OrphanAlerts,
+    },
+    keyed_calls::BusyKeys,
+    node::lost_nodes::LostNodes,
+    scheduler::{scheduler_nodes, schedulers::Schedulers},
 };
 pub use self::{
-    cloud::providers::{ProviderFactory, Providers},
     notify::notifiers::{NotifierFactory, Notifiers},
+    provider::providers::{ProviderFactory, Providers},
 };
 #[doc(hidden)]
 pub use navarch_provider::launch::AgentDelivery;
-
-/// The old name of [`ProviderFactory`].
-#[deprecated(since = "0.3.0", note = "renamed to `ProviderFactory`")]
-pub type Build = ProviderFactory;
-
-/// The old name of [`NotifierFactory`].
-#[deprecated(since = "0.3.0", note = "renamed to `NotifierFactory`")]
-pub type BuildChannels = NotifierFactory;
 
 /// The shared dependencies of the controllers.
 #[derive(Clone)]
@@ -111,25 +115,25 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
             scheduler_nodes::SchedulerNodes::new(Arc::clone(notifiers), schedulers.clone())
                 .with_rng(providers.rng().clone()),
         ),
-        Box::new(notify::drainer::Drainer::new(
+        Box::new(operation::drain::drainer::Drainer::new(
             Arc::clone(notifiers),
             Arc::clone(liveness),
             busy_keys.clone(),
         )),
         Box::new(
-            scaling::autoscaler::Autoscaler::new(Arc::clone(metrics), autoscalers.clone())
+            pool::autoscaler::Autoscaler::new(Arc::clone(metrics), autoscalers.clone())
                 .with_schedulers(schedulers.clone()),
         ),
         Box::new(
-            provisioning::provisioner::Provisioner::new(Arc::clone(providers))
+            instance::launch::provisioner::Provisioner::new(Arc::clone(providers))
                 .with_unresolved_launches(unresolved_launches.clone()),
         ),
-        Box::new(scaling::spares::Spares::new(Arc::clone(liveness), schedulers.clone())),
+        Box::new(pool::spares::Spares::new(Arc::clone(liveness), schedulers.clone())),
         Box::new(
-            scaling::scale_down::ScaleDown::new(Arc::clone(liveness))
+            pool::scale_down::ScaleDown::new(Arc::clone(liveness))
                 .with_schedulers(schedulers.clone()),
         ),
-        Box::new(cleanup::terminator::Terminator::new(Arc::clone(providers), schedulers.clone())),
+        Box::new(instance::terminator::Terminator::new(Arc::clone(providers), schedulers.clone())),
         Box::new(
             StaleInstances::new(Arc::clone(liveness), Arc::clone(providers))
                 .aware_of(set_ups)
@@ -138,54 +142,57 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
         Box::new(Breaker::new(Arc::clone(liveness), missing_instances.clone())),
         Box::new(LostNodes::new(Arc::clone(liveness), missing_instances.clone())),
         Box::new(
-            replacement::replacer::Replacer::new(Arc::clone(providers), Arc::clone(liveness))
-                .aware_of(missing_instances.clone())
-                .with_schedulers(schedulers.clone()),
+            compat::replacement::replacer::Replacer::new(
+                Arc::clone(providers),
+                Arc::clone(liveness),
+            )
+            .aware_of(missing_instances.clone())
+            .with_schedulers(schedulers.clone()),
         ),
-        Box::new(operations::machine_ends::MachineEnds::new(Arc::clone(providers))),
-        Box::new(cloud::locations::Locations::new(Arc::clone(providers))),
-        Box::new(scheduling::node_labels::NodeLabels(Arc::clone(notifiers), schedulers.clone())),
-        Box::new(scheduling::job_results::JobResults(Arc::clone(notifiers), schedulers.clone())),
-        Box::new(operations::rollouts::Rollouts(Arc::clone(liveness))),
-        Box::new(navarch_checks::Checks::new(scheduling::workload::KnownWork(
+        Box::new(operation::machine_ends::MachineEnds::new(Arc::clone(providers))),
+        Box::new(topology::locations::Locations::new(Arc::clone(providers))),
+        Box::new(scheduler::node_labels::NodeLabels(Arc::clone(notifiers), schedulers.clone())),
+        Box::new(scheduler::job_results::JobResults(Arc::clone(notifiers), schedulers.clone())),
+        Box::new(rollout::rollouts::Rollouts(Arc::clone(liveness))),
+        Box::new(check::controller::Checks::new(scheduler::workload::KnownWork(
             Arc::clone(liveness),
             schedulers.clone(),
         ))),
-        Box::new(operations::controller::Operations {
+        Box::new(operation::controller::Operations {
             providers: Arc::clone(providers),
             liveness: Arc::clone(liveness),
             missing_instances: missing_instances.clone(),
             schedulers: schedulers.clone(),
         }),
-        Box::new(operations::host_repairs::HostRepairs::new(
+        Box::new(operation::host_repairs::HostRepairs::new(
             Arc::clone(providers),
             schedulers.clone(),
         )),
-        Box::new(operations::restarter::Restarter::new(Arc::clone(providers), schedulers.clone())),
+        Box::new(operation::restarter::Restarter::new(Arc::clone(providers), schedulers.clone())),
         Box::new(
-            cleanup::orphans::Orphans::new(Arc::clone(liveness), Arc::clone(providers))
+            instance::orphan::orphans::Orphans::new(Arc::clone(liveness), Arc::clone(providers))
                 .with_unresolved_launches(unresolved_launches)
                 .with_missing_instances(missing_instances)
                 .with_schedulers(schedulers.clone()),
         ),
-        Box::new(notify::cordon_notifier::CordonNotifier::new(Arc::clone(notifiers), busy_keys)),
+        Box::new(node::cordon_notifier::CordonNotifier::new(Arc::clone(notifiers), busy_keys)),
         Box::new(notify::observer_dispatcher::ObserverDispatcher::new(
             observers.clone(),
             Arc::clone(notifiers),
         )),
-        Box::new(breaker::digest::Digest::new(Arc::clone(liveness))),
-        Box::new(cleanup::retention::Retention),
+        Box::new(node::digest::Digest::new(Arc::clone(liveness))),
+        Box::new(retention::Retention),
         Box::new(navarch_store::LevelController),
         Box::new(
-            notify::alerts::Alerts::default()
-                .with_source(Box::new(operations::waits::Waits(schedulers.clone())))
+            alert::alerts::Alerts::default()
+                .with_source(Box::new(operation::waits::Waits(schedulers.clone())))
                 .with_source(Box::new(schedulers))
                 .with_source(Box::new(notify::alert_rules::Overload(Arc::clone(liveness))))
                 .with_source(Box::new(Arc::clone(&providers.counts)))
-                .with_source(Box::new(cleanup::orphans_limit::OrphanAlerts(Arc::clone(liveness)))),
+                .with_source(Box::new(OrphanAlerts(Arc::clone(liveness)))),
         ),
-        Box::new(scaling::retirement::Retirement::default()),
-        Box::new(cleanup::adopter::Adopter::new(Arc::clone(providers))),
+        Box::new(pool::retirement::Retirement::default()),
+        Box::new(instance::adopter::Adopter::new(Arc::clone(providers))),
     ];
     all.extend(bootstrapper);
     all

@@ -3,9 +3,6 @@ use std::time::Duration;
 use navarch_proto::fleet::Settings;
 use navarch_store::liveness::interval_hint_ms;
 
-/// Deadline for drains started by controllers, in milliseconds (one hour).
-pub(super) const DRAIN_DEADLINE_MS: u64 = 3_600_000;
-
 /// How often a controller runs while it has work in progress. Idle controllers use `IDLE_PERIOD`.
 pub(super) const BUSY_PERIOD: Duration = Duration::from_secs(1);
 pub(super) const IDLE_PERIOD: Duration = Duration::from_secs(5);

@@ -9,11 +9,12 @@ use navarch_proto::{
     },
 };
 
+use std::sync::Arc;
+
 use crate::{
-    replacement::replacer::Replacer,
+    compat::replacement::replacer::Replacer,
     testing::{TestFleet, pool, spec, words},
 };
-use std::sync::Arc;
 
 /// Returns a fleet whose pool `a` has ten running instances, room to grow and no replacement rate
 /// limit.
@@ -225,7 +226,7 @@ async fn zone_circuit_breaker_raises_no_alert_if_a_pool_circuit_breaker_already_
     let (zone, pool) = ((BreakerScope::Zone, "cloud//z1"), (BreakerScope::Pool, "a"));
     for (order, alerts) in [([zone, pool], 2), ([pool, zone], 1)] {
         let (world, mut controller) =
-            (world(HIGHEST_LEVEL), crate::notify::alerts::Alerts::default());
+            (world(HIGHEST_LEVEL), crate::alert::alerts::Alerts::default());
         for (scope, name) in order {
             record(&world, true, scope, name);
             world.reconcile(&mut controller);

@@ -1,9 +1,6 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use navarch_breaker::{
-    BreakerAssessment, FEW, FailureRatios, HeartbeatSnapshot, MissingInstances, describe_domain,
-};
 use navarch_fleet::{
     Breaker as Record, BreakerCounts, BreakerKey, BreakerScope, FleetState, LogTime, NodeId,
     limits::MAX_UNREACHABLE,
@@ -14,6 +11,12 @@ use navarch_store::{
     liveness::{self, Liveness},
 };
 
+use super::{
+    domains::describe_domain,
+    failure_ratios::{BreakerAssessment, FEW, FailureRatios},
+    heartbeats::HeartbeatSnapshot,
+    missing_instances::MissingInstances,
+};
 use crate::periods::{IDLE_PERIOD, heartbeat_check_period};
 
 const NAME: &str = "breaker";

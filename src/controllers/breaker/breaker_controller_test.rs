@@ -6,7 +6,7 @@ use navarch_proto::{
 
 use super::*;
 use crate::{
-    breaker::lost_nodes::LostNodes,
+    node::lost_nodes::LostNodes,
     testing::{TestFleet, pool},
 };
 

@@ -1,14 +1,20 @@
-//! Detects lost and failing nodes, and suspends remediation when too many fail together.
+//! Detects mass failures in each pool, zone and failure domain, and suspends remediation.
 //!
-//! | file | contents |
+//! | module | contents |
 //! |---|---|
 //! | `breaker_controller` | the controller that opens and closes breakers |
-//! | `lost_nodes` | the controller that declares silent nodes lost, except in a mass outage |
-//! | `digest` | the controller that logs heartbeat digests for the next leader |
+//! | `heartbeats` | `HeartbeatSnapshot`: the nodes' heartbeats at one time |
+//! | `missing_instances` | `MissingInstances`: instances that are absent from provider listings |
+//! | `failure_ratios` | `FailureRatios`: counts silent, lost and unhealthy nodes |
+//! | `domains` | which failure domains have an outage |
+//! | `breaker_check` | `BreakerCheck`: whether a breaker is open or about to open |
 
-pub(super) mod breaker_controller;
-pub(super) mod digest;
-pub(super) mod lost_nodes;
+pub(crate) mod breaker_check;
+pub(crate) mod breaker_controller;
+mod domains;
+pub(crate) mod failure_ratios;
+pub(crate) mod heartbeats;
+pub(crate) mod missing_instances;
 
 #[cfg(test)]
 mod breaker_check_test;

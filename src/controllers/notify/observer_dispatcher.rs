@@ -7,12 +7,12 @@ use navarch_notify::{NotifyError, Observers};
 use navarch_proto::fleet::{RecordObserved, proposal::Kind};
 use navarch_store::leader::{Controller, LeaderSession, Report};
 
+use super::{
+    notifiers::Notifiers,
+    observer_queue::{Change, ObserverKind, ObserverQueue},
+};
 use crate::{
-    Notifiers,
-    notify::{
-        keyed_calls::{BusyKeys, KeyedCalls},
-        observer_queue::{Change, ObserverKind, ObserverQueue},
-    },
+    keyed_calls::{BusyKeys, KeyedCalls},
     periods::{BUSY_PERIOD, IDLE_PERIOD},
 };
 

@@ -10,10 +10,8 @@ use navarch_notify::{
     HealthTransition, InstanceFailure, InstanceObserver, NodeHealthObserver, NotifyError,
 };
 
-use crate::{
-    notify::event_mapping::{health_transition, instance_failure, is_stale},
-    retries::Retries,
-};
+use super::event_mapping::{health_transition, instance_failure, is_stale};
+use crate::retries::Retries;
 
 /// Maximum number of queued changes per observer. Later ones stay in the event log until there is
 /// room.

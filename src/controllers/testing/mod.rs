@@ -2,6 +2,7 @@
 
 pub(crate) mod cloud;
 mod day_test;
+pub(crate) mod fixture;
 pub(crate) mod scheduler;
 pub(crate) mod workloads;
 
@@ -9,7 +10,6 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures::FutureExt as _;
-use navarch_breaker::MissingInstances;
 use navarch_fleet::{FleetState, HIGHEST_LEVEL, Instance, Node, NodeNumber};
 use navarch_host::SharedRng;
 use navarch_proto::{
@@ -29,11 +29,14 @@ use navarch_store::{
 };
 
 pub(crate) use crate::testing::cloud::{Call, LaunchResponse, ScriptedCloud, machine};
+
 use crate::{
-    Notifiers, Providers,
-    notify::{drainer::Drainer, keyed_calls::BusyKeys},
-    operations::controller::Operations,
-    scheduling::schedulers::Schedulers,
+    breaker::missing_instances::MissingInstances,
+    keyed_calls::BusyKeys,
+    notify::notifiers::Notifiers,
+    operation::{controller::Operations, drain::drainer::Drainer},
+    provider::providers::Providers,
+    scheduler::schedulers::Schedulers,
     testing::workloads::ScriptedWorkloads,
 };
 

@@ -8,7 +8,7 @@ use navarch_scheduler::{
     Eviction, FinishedWork, Scheduler, SchedulerError, SchedulerNode, Snapshot, WaitingWork, Work,
 };
 
-use crate::Notifiers;
+use crate::notify::notifiers::Notifiers;
 
 #[derive(Default)]
 pub(crate) struct ScriptedScheduler {

@@ -13,7 +13,7 @@ use navarch_notify::{
     NotifyError,
 };
 
-use crate::Notifiers;
+use crate::notify::notifiers::Notifiers;
 
 /// A workload system that records calls. By default it accepts every notification and never reports
 /// a node as drained.

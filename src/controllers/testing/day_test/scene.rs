@@ -32,7 +32,9 @@ use navarch_store::{
 };
 use tokio_util::sync::CancellationToken;
 
-use crate::{ControllerParts, Providers, testing::workloads::ScriptedWorkloads};
+use crate::{
+    ControllerParts, provider::providers::Providers, testing::workloads::ScriptedWorkloads,
+};
 
 pub(super) const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(HEARTBEAT_INTERVAL_MS);
 pub(super) const HEARTBEAT_INTERVAL_MS: u64 = 30_000;
@@ -95,7 +97,8 @@ impl Scene {
         let stop = CancellationToken::new();
         for (id, replica) in (1..).zip(&*replicas) {
             let cloud = Arc::clone(&cloud);
-            let build: crate::ProviderFactory = Box::new(move |_| Ok(Arc::clone(&cloud)));
+            let build: crate::provider::providers::ProviderFactory =
+                Box::new(move |_| Ok(Arc::clone(&cloud)));
             let (id_of_cluster, clock) = ("cluster-1".to_owned(), group.clock.clone());
             let providers = Providers::built_by(build, id_of_cluster, clock);
             let providers = Arc::new(providers.with_chance(SharedRng::seeded(id)));

@@ -1,0 +1,168 @@
+//! Starts check runs whose nodes are cordoned and idle, and collects the results of finished runs.
+
+use std::sync::Arc;
+
+use navarch_fleet::{CommandState, FleetState, LogTime, Node, NodeCommand};
+use navarch_proto::{
+    api::{ActiveCheck, CheckRun, CheckRunState, Measurement, Sweep},
+    fleet::AdvanceSweep,
+    timestamp::to_unix_ms,
+};
+use navarch_reports::check_output::{CheckOutput, parse};
+
+use super::workload::Workload;
+
+/// How long a scheduler may take to confirm a cordon.
+const CONFIRM_WITHIN_MS: u64 = 120_000;
+
+/// A check run's new state, message and measurement.
+type Outcome = (CheckRunState, String, Option<Measurement>);
+
+fn no_result(message: String) -> Outcome {
+    (CheckRunState::NoResult, message, None)
+}
+
+pub(super) fn is_open(run: &CheckRun) -> bool {
+    matches!(run.state(), CheckRunState::Preparing | CheckRunState::Running)
+}
+
+/// Returns the state changes of the unfinished check runs in `sweep`, if there are any.
+pub(super) fn advance(
+    fleet: &FleetState,
+    sweep: &Sweep,
+    workload: &dyn Workload,
+    now: LogTime,
+) -> Option<AdvanceSweep> {
+    let (mut change, check) = (AdvanceSweep::default(), sweep.check.as_ref()?);
+    for run in sweep.runs.iter().filter(|run| is_open(run)) {
+        let held = |id: &String| participant(fleet, id, now);
+        let outcome = match run.node_ids.iter().map(held).collect::<Result<Vec<_>, _>>() {
+            Err(outcome) => Some(outcome),
+            Ok(nodes) if run.state() == CheckRunState::Running => result(fleet, check, &nodes),
+            Ok(nodes) => preparation(fleet, run, &nodes, workload, now),
+        };
+        match outcome {
+            Some((CheckRunState::Running, ..)) => change.start.push(run.number),
+            Some((state, message, measurement)) => {
+                let (number, state) = (run.number, state.into());
+                change.results.push(CheckRun {
+                    number,
+                    state,
+                    message,
+                    measurement,
+                    ..CheckRun::default()
+                });
+            }
+            None => {}
+        }
+    }
+    (change != AdvanceSweep::default()).then_some(change)
+}
+
+/// Looks up a node that takes part in a check run. Returns the run's outcome as an error if the
+/// node cannot continue. An open breaker ends the run, because measurements during a mass failure
+/// are not evidence about individual nodes.
+fn participant<'a>(
+    fleet: &'a FleetState,
+    id: &str,
+    now: LogTime,
+) -> Result<&'a Arc<Node>, Outcome> {
+    let why = match fleet.node(id) {
+        Some(node) if node.is_lost() => "sends no heartbeats",
+        Some(node) if fleet.stopped_by(node, now).is_some() => {
+            "is affected by an open circuit breaker"
+        }
+        Some(node) if node.is_being_checked() => return Ok(node),
+        _ => "is no longer reserved for the check",
+    };
+    Err(no_result(format!("node {id} {why}")))
+}
+
+/// Starts a check run once all its cordoned nodes are confirmed idle. If a job started just before
+/// the cordon, the job keeps running and the run has no result.
+fn preparation(
+    fleet: &FleetState,
+    run: &CheckRun,
+    nodes: &[&Arc<Node>],
+    workload: &dyn Workload,
+    now: LogTime,
+) -> Option<Outcome> {
+    let is_late = run.created_at.as_ref().map_or(0, to_unix_ms) + CONFIRM_WITHIN_MS <= now.as_ms();
+    for node in nodes {
+        let why = match workload.stays_idle(fleet, node, now) {
+            Some(true) => continue,
+            Some(false) => "is no longer idle",
+            None if is_late => "was not cordoned in its scheduler in time",
+            None => return None,
+        };
+        return Some(no_result(format!("node {} {why}", node.id)));
+    }
+    Some((CheckRunState::Running, String::new(), None))
+}
+
+fn result(fleet: &FleetState, check: &ActiveCheck, nodes: &[&Arc<Node>]) -> Option<Outcome> {
+    let mut commands = Vec::new();
+    for node in nodes {
+        let operation = node.operation()?;
+        let command = operation.command.as_ref().and_then(|id| fleet.command(id.as_str()));
+        match command {
+            // The check could not run on this node. End the run now, because the partner node would
+            // otherwise wait until its timeout.
+            _ if !operation.message.is_empty() => {
+                return Some(no_result(format!(
+                    "could not run on {}: {}",
+                    node.id, operation.message
+                )));
+            }
+            None => {
+                return Some(no_result(format!(
+                    "the record of the command sent to {} no longer exists",
+                    node.id
+                )));
+            }
+            Some(command) => commands.push(&**command),
+        }
+    }
+    let distance = match nodes {
+        [one, two] => one.distance(two),
+        _ => 0,
+    };
+    commands
+        .iter()
+        .all(|one| one.finished_at.is_some())
+        .then(|| evaluate(check, &commands, distance))
+}
+
+/// Derives the outcome of a check run from the completed commands of its nodes.
+fn evaluate(check: &ActiveCheck, commands: &[&NodeCommand], distance: u32) -> Outcome {
+    let outputs: Vec<_> = commands.iter().map(|command| parse(&command.output)).collect();
+    let (mut slowest, mut incomplete) = (None::<Measurement>, None);
+    for output in outputs {
+        match output {
+            CheckOutput::Wrong(what) => return (CheckRunState::Failed, what, None),
+            CheckOutput::Measured { bytes_per_second, size_bytes } => {
+                let measurement = Measurement { bytes_per_second, size_bytes, distance };
+                slowest =
+                    slowest.into_iter().chain([measurement]).min_by_key(|one| one.bytes_per_second);
+            }
+            CheckOutput::Incomplete(why) => incomplete = Some(why),
+            CheckOutput::Nothing => {}
+        }
+    }
+    if let Some(failed) = commands.iter().find(|command| command.state == CommandState::Failed) {
+        let error = failed.error.split_whitespace().collect::<Vec<_>>().join(" ");
+        return (CheckRunState::Failed, format!("on {}: {error}", failed.node_id), None);
+    }
+    match (slowest, incomplete) {
+        (Some(measurement), _) => (CheckRunState::Measured, String::new(), Some(measurement)),
+        (None, Some(why)) => no_result(why),
+        (None, None) if check.nodes == 1 && check.min_bytes_per_second == 0 => {
+            (CheckRunState::Passed, "the program succeeded".to_owned(), None)
+        }
+        (None, None) => no_result(
+            "the check's program printed neither an nccl-tests result table nor a JSON line with \
+             `busbw`"
+                .to_owned(),
+        ),
+    }
+}

@@ -1,0 +1,17 @@
+//! Launches, sets up, adopts and terminates machines.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `ownership` | determines which provider a listed machine belongs to |
+//! | `terminator` | the controller that terminates failed and terminating instances |
+//! | `adopter` | the controller that creates records for unknown machines after a restore |
+//! | `launch` | launches instances until each pool reaches its target |
+//! | `bootstrap` | sets up new machines over SSH |
+//! | `orphan` | finds orphaned and vanished machines |
+
+pub(crate) mod adopter;
+pub(crate) mod bootstrap;
+pub(crate) mod launch;
+pub(crate) mod orphan;
+mod ownership;
+pub(crate) mod terminator;

@@ -1,0 +1,72 @@
+//! Blocks automatic termination when there are too many orphaned machines. A large number suggests
+//! lost records or two groups that share a cluster ID, and the machines may be running jobs.
+
+use std::{sync::Arc, time::Duration};
+
+use navarch_fleet::{EventKind, FleetState};
+use navarch_proto::{api::FleetEvent, timestamp::to_unix_ms};
+use navarch_store::liveness::Liveness;
+
+use crate::alert::alert_rules::{AlertSource, Condition};
+
+/// Termination is never blocked for this many orphaned machines or fewer.
+const FEW: usize = 3;
+/// Termination is blocked only if orphans exceed this percentage of a provider's listed machines.
+const HELD_ABOVE_PERCENT: usize = 10;
+/// How many orphaned machines without heartbeats may still be terminated per provider and hour
+/// while the rest await an operator's approval.
+const PER_HOUR: usize = 3;
+const HOUR_MS: u64 = 3_600_000;
+
+/// Returns whether `orphans` out of `listed` machines are too many to terminate automatically.
+pub(super) fn are_too_many(orphans: usize, listed: usize) -> bool {
+    orphans > FEW && orphans * 100 > listed * HELD_ABOVE_PERCENT
+}
+
+/// Returns how many more of a provider's orphans without heartbeats may be terminated now. The
+/// event log is replicated, so the terminations of earlier leaders count. The result is 0 if the
+/// event log does not cover the last hour.
+pub(super) fn allowance(fleet: &FleetState, provider: &str, now_ms: u64) -> usize {
+    let is_recent = |event: &&Arc<FleetEvent>| {
+        event.time.as_ref().is_some_and(|time| now_ms < to_unix_ms(time).saturating_add(HOUR_MS))
+    };
+    let mut events = fleet.events_since(0, usize::MAX).peekable();
+    if fleet.first_event_index() > 1 && events.peek().is_none_or(is_recent) {
+        return 0;
+    }
+    // An `OrphanFound` event has a `provider` field only if the orphan is being terminated.
+    let is_termination = |event: &&Arc<FleetEvent>| {
+        event.kind == EventKind::OrphanFound.as_str()
+            && event.changes.iter().any(|one| one.field == "provider" && one.after == provider)
+    };
+    PER_HOUR.saturating_sub(events.filter(is_termination).filter(is_recent).count())
+}
+
+/// Raises an alert for each provider that has too many orphans to terminate automatically.
+pub(crate) struct OrphanAlerts(pub(crate) Arc<Liveness>);
+
+impl AlertSource for OrphanAlerts {
+    fn conditions(&self, fleet: &FleetState, _: u64) -> Vec<Condition> {
+        let mut conditions = Vec::new();
+        for provider in fleet.spec().map_or(&[][..], |spec| &spec.providers) {
+            let (name, key) = (&provider.name, format!("orphans/{}/held", provider.name));
+            match self.0.held_orphans().count(name) {
+                None => conditions.extend(Condition::still_firing(fleet, &key)),
+                Some(0) => {}
+                Some(_) => conditions.push(Condition {
+                    key,
+                    subject: format!("provider/{name}"),
+                    text: format!(
+                        "more than {FEW} machines, and more than {HELD_ABOVE_PERCENT} % of this \
+                         cluster's machines at provider {name}, match no instance record; only \
+                         those that send no heartbeats are terminated, at most {PER_HOUR} per \
+                         hour: list them with `navarch instance terminate --orphans --dry-run`, \
+                         then adopt or terminate them"
+                    ),
+                    lasting: Duration::ZERO,
+                }),
+            }
+        }
+        conditions
+    }
+}

@@ -1,0 +1,288 @@
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use async_trait::async_trait;
+use navarch_config::ProviderType;
+use navarch_fleet::{EventKind, Feature, FleetState, Instance, InstanceState, ProviderName, Step};
+use navarch_host::Instant;
+use navarch_proto::fleet::{RecordTermination, TerminateInstance, proposal::Kind};
+use navarch_provider::{
+    Machine, MachineState, ProviderError, RetryAdvice, Termination, timestamp::millis,
+};
+use navarch_store::leader::{Controller, LeaderSession, Report};
+
+use crate::{
+    periods::{BUSY_PERIOD, IDLE_PERIOD},
+    provider::{
+        in_flight_calls::{Due, InFlightCalls},
+        providers::Providers,
+        rate_limited_provider::RateLimitedProvider,
+    },
+    scheduler::schedulers::Schedulers,
+};
+
+const NAME: &str = "terminator";
+/// Interval between status checks of a machine that is still terminating.
+const POLL_INTERVAL: Duration = Duration::from_secs(5);
+/// Time added to the poll interval for each machine that a cloud is shutting down, up to a minute.
+const POLL_SPACING: Duration = Duration::from_millis(250);
+/// How long a provider must consistently report a machine as not found before it counts as
+/// terminated. A single such response may be spurious, and a machine wrongly recorded as terminated
+/// is billed forever. The value matches the minimum gap between two listings by the orphans
+/// controller.
+const MISSING_FOR: Duration = Duration::from_secs(60);
+/// How long one run of the controller waits for provider responses. The next run handles responses
+/// that arrive later.
+const PASS_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// The controller that terminates the machines of failed and terminating instances, and retries
+/// until the provider confirms that they are gone.
+pub(crate) struct Terminator {
+    providers: Arc<Providers>,
+    schedulers: Schedulers,
+    calls: InFlightCalls<Result<TerminationStatus, ProviderError>>,
+    /// The termination progress of each instance in this leader session.
+    attempts: BTreeMap<String, TerminationAttempt>,
+}
+
+#[derive(Clone, Copy)]
+struct TerminationAttempt {
+    not_before: Instant,
+    /// Since when the provider has consistently reported the machine as not found.
+    missing_since: Option<Instant>,
+    /// Whether the provider may have received the termination request.
+    requested: bool,
+}
+
+/// The provider's status of a machine that is being terminated.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum TerminationStatus {
+    /// The machine is terminated. The value is the termination time, or 0 if unknown.
+    Gone(u64),
+    Present,
+    /// A cloud is shutting the machine down, and needs no further request.
+    ShuttingDown,
+    /// The provider has no such machine.
+    Missing,
+}
+
+impl Terminator {
+    pub(crate) fn new(providers: Arc<Providers>, schedulers: Schedulers) -> Self {
+        Self { providers, schedulers, calls: InFlightCalls::new(), attempts: BTreeMap::new() }
+    }
+
+    async fn terminate_due(&mut self, leader: &LeaderSession, report: &mut Report) {
+        let fleet = leader.view().fleet;
+        let clock = leader.store().clock().clone();
+        let until = clock.now() + PASS_TIMEOUT;
+        let mut due = self.due(&fleet, clock.now());
+        loop {
+            let providers = Arc::clone(&self.providers);
+            let provider_of = |name: &ProviderName| providers.get(&fleet, name.as_str());
+            let (attempts, schedulers) = (&self.attempts, &self.schedulers);
+            self.calls.begin(&mut due, provider_of, |provider, instance| {
+                let requested = attempts.get(instance.id.as_str()).map(|attempt| attempt.requested);
+                // A previous leader may already have sent the termination request.
+                let since = instance.state_since.plus_ms(millis(POLL_INTERVAL));
+                let requested = requested.unwrap_or(since.as_ms() <= leader.now_ms());
+                terminate_and_check(
+                    leader.clone(),
+                    schedulers.clone(),
+                    provider,
+                    instance,
+                    requested,
+                )
+            });
+            let Some((instance, answer)) = self.calls.next(&clock, until).await else { break };
+            self.conclude(leader, &instance, answer, report).await;
+        }
+        self.attempts.retain(|id, _| {
+            fleet.instance(id).is_some_and(|one| one.state == InstanceState::Terminating)
+        });
+    }
+
+    fn due(&self, fleet: &FleetState, now: Instant) -> Due {
+        let next_attempt = |instance: &Instance| {
+            self.attempts.get(instance.id.as_str()).map(|attempt| attempt.not_before)
+        };
+        let is_time = |instance: &Instance| {
+            next_attempt(instance).is_none_or(|at| at <= now) && !fleet.is_observed(instance)
+        };
+        // Instances with no attempt yet go first, then the longest waiting. In ID order, slow
+        // terminations would starve the last instances.
+        self.calls.due(fleet, InstanceState::Terminating, is_time).ordered_by(next_attempt)
+    }
+
+    async fn conclude(
+        &mut self,
+        leader: &LeaderSession,
+        instance: &Instance,
+        answer: Result<TerminationStatus, ProviderError>,
+        report: &mut Report,
+    ) {
+        let id = instance.id.as_str();
+        let now = leader.store().clock().now();
+        let previous = self.attempts.get(id);
+        let before = previous.and_then(|attempt| attempt.missing_since);
+        let not_received =
+            matches!(&answer, Err(error) if error.conclusion() != RetryAdvice::Ambiguous);
+        let requested = !not_received || previous.is_some_and(|attempt| attempt.requested);
+        let (missing_since, pause) = match &answer {
+            Ok(TerminationStatus::Gone(_) | TerminationStatus::Present) => (None, POLL_INTERVAL),
+            Ok(TerminationStatus::ShuttingDown) => {
+                let count = leader.view().fleet.instance_count_in_state(InstanceState::Terminating);
+                (None, POLL_INTERVAL.max(POLL_SPACING * u32::try_from(count.min(240)).unwrap_or(0)))
+            }
+            Ok(TerminationStatus::Missing) => (before.or(Some(now)), POLL_INTERVAL),
+            // An API error neither counts as "machine not found" nor resets the not-found timer.
+            Err(error) => (before, pause_after(error)),
+        };
+        let ended_ms = match answer {
+            Ok(TerminationStatus::Gone(ended_ms)) => Some(ended_ms),
+            Ok(TerminationStatus::Present | TerminationStatus::ShuttingDown) => None,
+            Ok(TerminationStatus::Missing) => {
+                missing_since.is_some_and(|at| now.since(at) >= MISSING_FOR).then_some(0)
+            }
+            Err(error) => {
+                report.fail(format!("cannot terminate instance {id}: {error}"));
+                None
+            }
+        };
+        self.attempts.insert(
+            id.to_owned(),
+            TerminationAttempt { not_before: now + pause, missing_since, requested },
+        );
+        if let Some(ended_ms) = ended_ms {
+            let ended_ms = if leader.view().fleet.supports(Feature::Costs) { ended_ms } else { 0 };
+            let record = RecordTermination { instance_id: id.to_owned(), ended_ms };
+            let _ = leader.apply_steps([Kind::RecordTermination(record)], report).await;
+        }
+    }
+}
+
+#[async_trait]
+impl Controller for Terminator {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn period(&self, fleet: &FleetState, _: u64) -> Duration {
+        let waits = fleet.instance_count_in_state(InstanceState::Terminating) > 0;
+        if waits { BUSY_PERIOD } else { IDLE_PERIOD }
+    }
+
+    fn trigger_events(&self) -> &'static [EventKind] {
+        &[EventKind::InstanceFailed, EventKind::InstanceTerminating]
+    }
+
+    async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
+        let mut report = Report::default();
+        let steps = terminate_failed(&leader.view().fleet);
+        if leader.apply_steps(steps, &mut report).await.is_continue() {
+            self.terminate_due(leader, &mut report).await;
+        }
+        report
+    }
+}
+
+/// Returns proposals that move failed instances that may still have a machine to the terminating
+/// state.
+fn terminate_failed(fleet: &FleetState) -> Vec<Kind> {
+    let failed = fleet.instances_in_state(InstanceState::Failed);
+    let with_machine = failed.filter(|instance| instance.may_have_machine());
+    let terminate = |instance: &Arc<Instance>| {
+        Kind::TerminateInstance(TerminateInstance {
+            instance_id: instance.id.as_str().to_owned(),
+            reason: format!("failed: {}", instance.status_message),
+            instance_revision: instance.revision.0,
+            ..TerminateInstance::default()
+        })
+    };
+    with_machine.map(terminate).collect()
+}
+
+fn pause_after(error: &ProviderError) -> Duration {
+    match error.conclusion() {
+        RetryAdvice::Wait(pause) => pause.max(POLL_INTERVAL),
+        RetryAdvice::Final | RetryAdvice::Ambiguous => POLL_INTERVAL,
+    }
+}
+
+/// Requests termination of a machine and returns its status. If termination was requested before,
+/// the status is checked first.
+async fn terminate_and_check(
+    leader: LeaderSession,
+    schedulers: Schedulers,
+    provider: Result<Arc<RateLimitedProvider>, String>,
+    instance: Arc<Instance>,
+    requested: bool,
+) -> Result<TerminationStatus, ProviderError> {
+    let provider = provider.map_err(ProviderError::Unreachable)?;
+    // Only a confirmed launch can be terminating, and a confirmed launch always has a provider
+    // reference.
+    let Some(provider_ref) = &instance.provider_ref else { return Ok(TerminationStatus::Gone(0)) };
+    let provider_ref = provider_ref.as_str();
+    let check = async || {
+        let machine =
+            provider.record_retry_after(provider.acquire().await.get(provider_ref).await)?;
+        Ok(termination_status(&leader.view().fleet, &instance, machine))
+    };
+    let before = if requested { Some(check().await?) } else { None };
+    if let Some(status @ (TerminationStatus::Gone(_) | TerminationStatus::ShuttingDown)) = before {
+        return Ok(status);
+    }
+    let permitted = provider.acquire().await;
+    leader.check_lease().map_err(|error| ProviderError::Unreachable(error.to_string()))?;
+    let permit = schedulers.permit(&leader, &instance, Step::Terminate)?;
+    leader.crash_point("terminate", "before");
+    let answer = permitted.terminate(permit, provider_ref, leader.session()).await;
+    leader.crash_point("terminate", "after");
+    match provider.record_retry_after(answer)? {
+        // The provider may know the termination time, which is when billing stops.
+        Termination::Gone => match check().await {
+            Ok(gone @ TerminationStatus::Gone(_)) => Ok(gone),
+            _ => Ok(TerminationStatus::Gone(0)),
+        },
+        Termination::Accepted | Termination::NeverExisted => match before {
+            Some(termination_status) => Ok(termination_status),
+            None => check().await,
+        },
+    }
+}
+
+/// Interprets the provider's response for an instance's machine. A provider may reuse a terminated
+/// machine's ID, and the new machine with that ID must not be terminated.
+fn termination_status(
+    fleet: &FleetState,
+    instance: &Instance,
+    machine: Option<Machine>,
+) -> TerminationStatus {
+    let Some(machine) = machine else { return TerminationStatus::Missing };
+    let is_another = machine.idempotency_key != instance.id.as_str();
+    let owner = fleet.instance(&machine.idempotency_key).filter(|_| is_another);
+    let wanted = |state| {
+        matches!(
+            state,
+            InstanceState::Provisioning
+                | InstanceState::PendingRegistration
+                | InstanceState::Running
+        )
+    };
+    let kind = fleet.provider_spec(instance.provider.as_str()).and_then(ProviderType::of);
+    match machine.state {
+        MachineState::Terminated => {
+            TerminationStatus::Gone(machine.terminated_at_ms.unwrap_or_default())
+        }
+        _ if owner.is_some_and(|owner| wanted(owner.state)) => TerminationStatus::Gone(0),
+        // A non-cloud provider may need another termination request, such as to retry a host wipe.
+        MachineState::Terminating if kind.is_some_and(ProviderType::is_cloud) => {
+            TerminationStatus::ShuttingDown
+        }
+        MachineState::Provisioning | MachineState::Running | MachineState::Terminating => {
+            TerminationStatus::Present
+        }
+    }
+}
+
+#[cfg(test)]
+#[path = "terminator_test.rs"]
+mod tests;

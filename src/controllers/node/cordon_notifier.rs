@@ -1,0 +1,244 @@
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use async_trait::async_trait;
+use navarch_fleet::{EventKind, FleetState, PoolName};
+use navarch_host::Instant;
+use navarch_notify::{Notice, Notifier, NotifyError};
+use navarch_proto::api::FleetEvent;
+use navarch_store::leader::{Controller, LeaderSession, Report};
+
+use crate::{
+    keyed_calls::{BusyKeys, KeyedCalls},
+    notify::{
+        event_mapping::{after, node_of, time_ms},
+        notifiers::{Notifiers, Workloads},
+    },
+    periods::{BUSY_PERIOD, IDLE_PERIOD},
+    retries::Retries,
+};
+
+const NAME: &str = "announcer";
+/// Maximum number of concurrent calls to the workload system.
+const MAX_IN_FLIGHT: usize = 64;
+/// Maximum number of attempts per notification, which take about a minute in total.
+const ATTEMPTS: u32 = 7;
+/// How many milliseconds before the start of its session a new leader looks for events that the
+/// previous leader may not have delivered. The value matches the retry period.
+const LOOK_BACK_MS: u64 = 60_000;
+/// How long one run of the controller waits for the workload system to respond. The next run
+/// handles responses that arrive later.
+const PASS_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The controller that notifies the workload system of cordons and uncordons. Delivery is best
+/// effort: a notification is retried for a minute and then dropped, and nothing waits for it. Only
+/// the latest change per node is sent.
+pub(crate) struct CordonNotifier {
+    notifiers: Arc<Notifiers>,
+    /// The index of the last event read, or `None` before the controller's first run in this leader
+    /// session.
+    read_to: Option<u64>,
+    /// The pending notification for each node.
+    waiting: BTreeMap<String, Arc<Announcement>>,
+    calls: KeyedCalls<String, (Arc<Announcement>, Result<(), NotifyError>)>,
+    retries: Retries<String>,
+}
+
+/// A pending cordon or uncordon notification for one node.
+#[derive(Debug, PartialEq, Eq)]
+struct Announcement {
+    event_index: u64,
+    kind: AnnouncementKind,
+    notice: Notice,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum AnnouncementKind {
+    Cordon,
+    Uncordon,
+}
+
+impl AnnouncementKind {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Cordon => "cordon",
+            Self::Uncordon => "uncordon",
+        }
+    }
+}
+
+impl CordonNotifier {
+    pub(crate) fn new(notifiers: Arc<Notifiers>, busy_keys: BusyKeys<String>) -> Self {
+        Self {
+            notifiers,
+            read_to: None,
+            waiting: BTreeMap::new(),
+            calls: KeyedCalls::new(busy_keys),
+            retries: Retries::new(),
+        }
+    }
+
+    /// Queues notifications for the events added since the last call.
+    fn read(&mut self, fleet: &FleetState) {
+        let newest = fleet.last_event_index();
+        let since_ms = fleet.session().opened_at.as_ms().saturating_sub(LOOK_BACK_MS);
+        let fresh = self.read_to.is_none();
+        for event in fleet.events_since(self.read_to.unwrap_or(0), usize::MAX) {
+            if fresh && time_ms(event) < since_ms {
+                continue;
+            }
+            let Some(node_id) = node_of(event).filter(|_| supersedes_pending(&event.kind)) else {
+                continue;
+            };
+            if Workloads::of(fleet, pool_of(fleet, node_id)) != Workloads::Notified {
+                self.waiting.remove(node_id);
+                continue;
+            }
+            self.retries.forget(&node_id.to_owned());
+            match announcement(event, node_id) {
+                Some(one) => self.waiting.insert(node_id.to_owned(), Arc::new(one)),
+                None => self.waiting.remove(node_id),
+            };
+        }
+        self.read_to = Some(newest);
+    }
+
+    fn begin(&mut self, leader: &LeaderSession, fleet: &FleetState, now: Instant) {
+        let due = self.waiting.iter().filter(|(node_id, _)| {
+            !self.calls.is_busy(node_id) && self.retries.is_due(node_id, now)
+        });
+        let room = MAX_IN_FLIGHT.saturating_sub(self.calls.count());
+        let due: Vec<_> = due.take(room).map(|(_, one)| Arc::clone(one)).collect();
+        for announcement in due {
+            let lane = announcement.notice.node_id.clone();
+            let notifier = self.notifiers.notifier(fleet, pool_of(fleet, &lane));
+            let leader = leader.clone();
+            self.calls.begin(lane, async move {
+                let result = send(&leader, notifier, &announcement).await;
+                (announcement, result)
+            });
+        }
+    }
+
+    fn conclude(
+        &mut self,
+        announcement: &Announcement,
+        result: Result<(), NotifyError>,
+        now: Instant,
+        report: &mut Report,
+    ) {
+        let node_id = &announcement.notice.node_id;
+        // A newer notification for the node may have been queued in the meantime, and must be kept.
+        let event_index = announcement.event_index;
+        let is_last = self.waiting.get(node_id).is_some_and(|one| one.event_index == event_index);
+        let error = match result {
+            Ok(()) => {
+                report.steps += 1;
+                None
+            }
+            Err(error) => Some(error),
+        };
+        let again = match &error {
+            Some(NotifyError::Failed(_)) if is_last => {
+                self.retries.failed(node_id.clone(), now) < ATTEMPTS
+            }
+            Some(NotifyError::Failed(_) | NotifyError::Refused(_)) | None => false,
+        };
+        if is_last && !again {
+            self.waiting.remove(node_id);
+            self.retries.forget(node_id);
+        }
+        if let Some(error) = error {
+            let next = if again { "will be retried" } else { "was dropped" };
+            let what = announcement.kind.name();
+            report.fail(format!("the {what} notification for node {node_id} {next}: {error}"));
+        }
+    }
+}
+
+fn pool_of<'a>(fleet: &'a FleetState, node_id: &str) -> Option<&'a PoolName> {
+    fleet.node(node_id)?.pool.as_ref()
+}
+
+/// Returns whether an event of this kind makes a node's pending notification obsolete.
+fn supersedes_pending(kind: &str) -> bool {
+    [
+        EventKind::NodeCordoned,
+        EventKind::NodeUncordoned,
+        EventKind::NodeDraining,
+        EventKind::NodeDrainRefused,
+        EventKind::NodeTerminated,
+        EventKind::NodeForgotten,
+    ]
+    .iter()
+    .any(|one| one.as_str() == kind)
+}
+
+/// Returns the cordon or uncordon notification for an event, if any. `Drainer` sends drain
+/// notifications, and the workload system is not notified of a drain that it refused itself.
+fn announcement(event: &FleetEvent, node_id: &str) -> Option<Announcement> {
+    let refused_by_it = event.actor == "controller:drainer";
+    let kind = match event.kind.as_str() {
+        kind if kind == EventKind::NodeCordoned.as_str() => AnnouncementKind::Cordon,
+        kind if kind == EventKind::NodeUncordoned.as_str() => AnnouncementKind::Uncordon,
+        kind if kind == EventKind::NodeDrainRefused.as_str() && !refused_by_it => {
+            match after(event, "administrative") {
+                Some("cordoned") => AnnouncementKind::Cordon,
+                Some(_) | None => AnnouncementKind::Uncordon,
+            }
+        }
+        _ => return None,
+    };
+    let notice =
+        Notice { node_id: node_id.to_owned(), reason: event.reason.clone(), at_ms: time_ms(event) };
+    Some(Announcement { event_index: event.index, kind, notice })
+}
+
+async fn send(
+    leader: &LeaderSession,
+    notifier: Result<Arc<dyn Notifier>, NotifyError>,
+    announcement: &Announcement,
+) -> Result<(), NotifyError> {
+    let notifier = notifier?;
+    leader.check_lease().map_err(|error| NotifyError::Failed(error.to_string()))?;
+    match announcement.kind {
+        AnnouncementKind::Cordon => notifier.cordon(&announcement.notice).await,
+        AnnouncementKind::Uncordon => notifier.uncordon(&announcement.notice).await,
+    }
+}
+
+#[async_trait]
+impl Controller for CordonNotifier {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn period(&self, _: &FleetState, _: u64) -> Duration {
+        if self.waiting.is_empty() { IDLE_PERIOD } else { BUSY_PERIOD }
+    }
+
+    fn trigger_events(&self) -> &'static [EventKind] {
+        &[EventKind::NodeCordoned, EventKind::NodeUncordoned, EventKind::NodeDrainRefused]
+    }
+
+    fn works_while_adopting(&self) -> bool {
+        true
+    }
+
+    async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
+        let mut report = Report::default();
+        let fleet = leader.view().fleet;
+        let clock = leader.store().clock().clone();
+        let until = clock.now() + PASS_TIMEOUT;
+        self.read(&fleet);
+        self.begin(leader, &fleet, clock.now());
+        while let Some((_, (announcement, result))) = self.calls.next(&clock, until).await {
+            self.conclude(&announcement, result, clock.now(), &mut report);
+            self.begin(leader, &fleet, clock.now());
+        }
+        report
+    }
+}
+
+#[cfg(test)]
+#[path = "cordon_notifier_test.rs"]
+mod tests;

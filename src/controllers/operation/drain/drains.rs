@@ -1,0 +1,60 @@
+//! Builds the proposals that follow a drain's progress, for every kind of workload system.
+
+use navarch_fleet::{Feature, FleetState, LogTime, Node, Observed, Occupancy, SchedulingState};
+use navarch_proto::fleet::{AcceptDrain, FinishDrain, ReopenDrain, proposal::Kind};
+
+use crate::compat;
+
+/// Returns the proposal that brings a node's drain in line with an observation. `why_free` is the
+/// reason for finishing the drain of a free node.
+pub(crate) fn conclude(
+    fleet: &FleetState,
+    node: &Node,
+    seen: &Observed,
+    why_free: &str,
+    now: LogTime,
+) -> Option<Kind> {
+    let SchedulingState::Draining(drain) = node.administrative else { return None };
+    match (&seen.occupancy, drain.drained) {
+        (Occupancy::Free, false) => Some(finish(node, why_free)),
+        // Navarch's own programs may use the GPUs, and a terminating machine's drain is over.
+        (Occupancy::Busy(_), true) => {
+            let is_open = node.operation().is_none_or(|one| one.command.is_none())
+                && fleet.instance_of(node).is_none_or(|one| one.is_live());
+            let (node_id, node_revision) = (node.id.to_string(), node.revision.0);
+            let reopen = ReopenDrain { node_id, node_revision, work: seen.occupancy.work() };
+            (fleet.supports(Feature::Occupancy) && is_open).then_some(Kind::ReopenDrain(reopen))
+        }
+        (occupancy, false) if compat::drainer::gives_up(fleet, node, seen, now) => {
+            Some(finish(node, &gave_up(occupancy)))
+        }
+        _ => None,
+    }
+}
+
+/// Says why a drain has stopped waiting for its node's work.
+pub(crate) fn gave_up(occupancy: &Occupancy) -> String {
+    match occupancy {
+        Occupancy::Unknown(why) => {
+            format!("the drain's deadline passed; the work is unknown: {why}")
+        }
+        _ => format!("the drain's deadline passed; still running: {}", occupancy.work()),
+    }
+}
+
+pub(crate) fn finish(node: &Node, why: &str) -> Kind {
+    // The original reason for the drain is kept as a prefix.
+    let reason = match &*node.administrative_reason {
+        "" => why.to_owned(),
+        cause => format!("{cause}; {why}"),
+    };
+    Kind::FinishDrain(FinishDrain {
+        node_id: node.id.to_string(),
+        reason,
+        node_revision: node.revision.0,
+    })
+}
+
+pub(crate) fn accept(node: &Node) -> Kind {
+    Kind::AcceptDrain(AcceptDrain { node_id: node.id.to_string(), node_revision: node.revision.0 })
+}

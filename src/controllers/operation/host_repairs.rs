@@ -1,0 +1,177 @@
+use std::{sync::Arc, time::Duration};
+
+use async_trait::async_trait;
+use navarch_fleet::{CommandState, EventKind, FleetState, Node, NodeCommand, Step};
+use navarch_proto::{
+    api::{CommandResult, HealthEventType},
+    fleet::{MarkDelivered, proposal::Kind},
+};
+use navarch_provider::{HostFault, ProviderError, Restart, timestamp::millis};
+use navarch_reports::driver_report::DRIVER_GRACE;
+use navarch_store::leader::{Controller, LeaderSession, Report};
+
+use super::provider_steps::{self, Setback, owner};
+use crate::{
+    compat, periods::IDLE_PERIOD, provider::providers::Providers, scheduler::schedulers::Schedulers,
+};
+
+/// The controller that reports faulty hosts to their providers and completes each repair once the
+/// machine has rebooted. A report carries an ID, so the next leader can safely resend it.
+pub(crate) struct HostRepairs {
+    providers: Arc<Providers>,
+    schedulers: Schedulers,
+}
+
+impl HostRepairs {
+    pub(crate) fn new(providers: Arc<Providers>, schedulers: Schedulers) -> Self {
+        Self { providers, schedulers }
+    }
+
+    /// Sends a host fault report. Returns the proposal that records the response, or `None` if the
+    /// report must wait.
+    async fn report(
+        &self,
+        leader: &LeaderSession,
+        node: &Node,
+        command: &NodeCommand,
+        report: &mut Report,
+    ) -> Option<Kind> {
+        let fleet = leader.view().fleet;
+        let instance = fleet.instance_of(node);
+        fleet.gate(fleet.log_time()).check_call(instance?, Step::RepairHost).ok()?;
+        let setback = match self.call_provider(leader, node, command).await {
+            Ok(Restart::Begun) => {
+                let (node_id, command_ids) = (node.id.to_string(), vec![command.id.to_string()]);
+                return Some(Kind::MarkDelivered(MarkDelivered { node_id, command_ids }));
+            }
+            Ok(Restart::NotOffered) => {
+                Setback::Refused("the node's provider does not support host repairs".to_owned())
+            }
+            Ok(Restart::NeverExisted) => {
+                Setback::Refused("the node's provider has no such machine".to_owned())
+            }
+            Err(error) => {
+                report.fail(format!("cannot request a host repair for node {}: {error}", node.id));
+                Setback::of(&error)
+            }
+        };
+        let has_time = compat::host_repairs::retries_report(&fleet, command, leader.now_ms());
+        match setback {
+            Setback::CouldNotRun(_) if has_time => None,
+            setback => Some(provider_steps::record(&leader.view().fleet, command, setback)),
+        }
+    }
+
+    async fn call_provider(
+        &self,
+        leader: &LeaderSession,
+        node: &Node,
+        command: &NodeCommand,
+    ) -> Result<Restart, ProviderError> {
+        let fleet = leader.view().fleet;
+        let Some(instance) = fleet.instance_of(node) else { return Ok(Restart::NeverExisted) };
+        let Some(provider_ref) = &instance.provider_ref else { return Ok(Restart::NeverExisted) };
+        let name = instance.provider.as_str();
+        let provider = self.providers.get(&fleet, name).map_err(ProviderError::Unreachable)?;
+        let permitted = provider.acquire().await;
+        // Recheck the drain: an operator may have uncordoned the node during the rate-limit wait,
+        // and a host repair stops the machine.
+        if !is_wanted(&leader.view().fleet, command) {
+            return Err(ProviderError::Invalid(format!("node {} is not drained", node.id)));
+        }
+        let permit = self.schedulers.permit(leader, instance, Step::RepairHost)?;
+        leader.check_lease().map_err(|doubt| ProviderError::Unreachable(doubt.to_string()))?;
+        let fault = fault(&fleet, node, command);
+        leader.crash_point("repair-host", "before");
+        let answer =
+            permitted.repair_host(permit, provider_ref.as_str(), &fault, leader.session()).await;
+        leader.crash_point("repair-host", "after");
+        provider.record_retry_after(answer)
+    }
+}
+
+fn is_wanted(fleet: &FleetState, command: &NodeCommand) -> bool {
+    compat::host_repairs::is_wanted(fleet, command)
+        .unwrap_or_else(|| owner(fleet, command).is_some())
+}
+
+fn fault(fleet: &FleetState, node: &Node, command: &NodeCommand) -> HostFault {
+    let event = node.health.event.as_deref();
+    let operation = owner(fleet, command);
+    let reason =
+        operation.filter(|_| !node.health.latched).map_or(&node.health.reason, |one| &one.reason);
+    let mut fault = HostFault::default();
+    // The provider deduplicates fault reports by ID. The operation's ID is used, because each
+    // retry creates a command with a new ID.
+    fault.id = operation
+        .map_or(command.id.to_string(), |one| format!("{}-{}", one.id, one.created_at.as_ms()));
+    fault.description = match fleet.unrepaired_gpu(node) {
+        Some(gpu) => {
+            format!("the same GPU {gpu} failed again after this host was repaired: {reason}")
+        }
+        None => reason.to_string(),
+    };
+    fault.gpu_uuid = event.map(|event| event.gpu_uuid.clone()).filter(|uuid| !uuid.is_empty());
+    fault.xid =
+        event.filter(|event| event.event_type() == HealthEventType::Xid).map(|event| event.code);
+    fault
+}
+
+/// Returns the proposal that completes a host repair, once the machine has rebooted.
+fn after_boot(node: &Node, command: &NodeCommand, now_ms: u64) -> Option<Kind> {
+    if node.is_lost() || command.parameters.get("boot_id") == Some(&node.boot_id()) {
+        return None;
+    }
+    let before = command.parameters.get("gpus").and_then(|gpus| gpus.parse().ok()).unwrap_or(0);
+    // The agent may start before the GPU driver, and registers again once the driver is running.
+    let grace_ends = node.registered_at.plus_ms(millis(DRIVER_GRACE));
+    if node.gpu_count == 0 && before > 0 && now_ms < grace_ends.as_ms() {
+        return None;
+    }
+    Some(match node.gpu_count {
+        now if now < before => finish(
+            command,
+            CommandResult::Failed,
+            format!("after the host repair, the node has only {now} of its {before} GPUs"),
+        ),
+        _ => finish(command, CommandResult::Succeeded, String::new()),
+    })
+}
+
+fn finish(command: &NodeCommand, result: CommandResult, error: String) -> Kind {
+    Kind::AcknowledgeCommand(provider_steps::acknowledge(command, result, error))
+}
+
+#[async_trait]
+impl Controller for HostRepairs {
+    fn name(&self) -> &'static str {
+        "host-repairs"
+    }
+
+    fn period(&self, _: &FleetState, _: u64) -> Duration {
+        IDLE_PERIOD
+    }
+
+    fn trigger_events(&self) -> &'static [EventKind] {
+        &[EventKind::CommandQueued, EventKind::NodeFound]
+    }
+
+    async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
+        let mut report = Report::default();
+        let fleet = leader.view().fleet;
+        let repairs = fleet.inactive_nodes().filter_map(|node| {
+            Some((node, fleet.open_commands_of(node.id.as_str()).find(|one| one.is_host_repair())?))
+        });
+        let repairs: Vec<_> = repairs.collect();
+        for (node, command) in repairs {
+            let step = match command.state {
+                CommandState::Queued => self.report(leader, node, command, &mut report).await,
+                _ => after_boot(node, command, leader.now_ms()),
+            };
+            if leader.apply_steps(step, &mut report).await.is_break() {
+                break;
+            }
+        }
+        report
+    }
+}

@@ -1,0 +1,57 @@
+//! Performs the operations on nodes: repairs, replacements, drains for interruptions, preflight
+//! checks, removals and planned work.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `planner` | decides which steps start now, subject to the safety gate and the schedulers |
+//! | `controller` | the controller that proposes those steps |
+//! | `restarter` | the controller that restarts lost machines through their provider |
+//! | `host_repairs` | the controller that reports faulty hosts to their providers |
+//! | `machine_ends` | the controller that records when providers will reclaim machines |
+//! | `waits` | the alerts for drains and operations that may never end |
+//! | `provider_steps` | records a provider's response to a restart or host repair request |
+//! | `drain` | follows the progress of drains |
+
+pub(crate) mod controller;
+pub(crate) mod drain;
+pub(crate) mod host_repairs;
+pub(crate) mod machine_ends;
+mod planner;
+mod provider_steps;
+pub(crate) mod restarter;
+pub(crate) mod waits;
+
+#[cfg(test)]
+mod budgets_test;
+#[cfg(test)]
+mod deadlines_test;
+#[cfg(test)]
+mod domains_test;
+#[cfg(test)]
+mod drift_test;
+#[cfg(test)]
+mod escalation_test;
+#[cfg(test)]
+mod faults_test;
+#[cfg(test)]
+mod holds_test;
+#[cfg(test)]
+mod host_repairs_test;
+#[cfg(test)]
+mod interruptions_test;
+#[cfg(test)]
+mod lost_nodes_test;
+#[cfg(test)]
+mod maintenance_test;
+#[cfg(test)]
+mod preflight_test;
+#[cfg(test)]
+mod replacements_test;
+#[cfg(test)]
+mod serving_test;
+#[cfg(test)]
+mod setbacks_test;
+#[cfg(test)]
+mod stale_decisions_test;
+#[cfg(test)]
+mod stale_drains_test;

@@ -1,0 +1,399 @@
+use std::collections::BTreeMap;
+
+use navarch_fleet::{
+    Cause, Clearance, Denial, Feature, FleetState, Gate, GateRule, Instance, LogTime, Node,
+    Occupancy, Operation, Step, limits::MAX_REFRESHED,
+};
+use navarch_proto::fleet::{
+    AdvanceOperation, HoldReplacement, PoolSpec, RefreshNodes, RequestInstance, Witness,
+    advance_operation::Change, proposal::Kind, refresh_nodes::Entry,
+};
+use navarch_provider::launch::PlacementState;
+use navarch_rollout::window_wait;
+use navarch_scaling::LaunchHold;
+use navarch_store::liveness::Liveness;
+
+use super::drain::drains::gave_up;
+use crate::{
+    breaker::breaker_check::BreakerCheck, compat, instance::launch::launch_planner::LaunchPlanner,
+    pool::spares::lender, reasons::truncate_reason, scheduler::schedulers::Schedulers,
+};
+
+/// Plans the next step of every node operation, such as a repair or a replacement.
+pub(super) struct Planner<'a, N> {
+    fleet: &'a FleetState,
+    now: LogTime,
+    /// The time for maintenance windows.
+    calendar: LogTime,
+    gate: Gate<'a>,
+    launches: &'a LaunchPlanner<'a>,
+    breakers: &'a BreakerCheck<'a>,
+    schedulers: &'a Schedulers,
+    liveness: &'a Liveness,
+    /// Generates instance IDs for launch requests.
+    new_id: N,
+    /// For each pool, the placement of the launches planned so far, and the room left below
+    /// `max_nodes`.
+    placements: BTreeMap<&'a str, (PlacementState, u32)>,
+    steps: Vec<Kind>,
+}
+
+/// Why the next step of a node operation cannot start yet.
+enum Wait {
+    /// A safety check denied the step. Every replica can derive this reason from the fleet state.
+    Denied(Denial),
+    /// A reason for waiting that only the leader knows, and therefore records in the operation.
+    Held(String),
+    /// A routine wait, which is recorded in the operation but not in the pool's status.
+    Brief(String),
+}
+
+impl Wait {
+    /// Returns the reason why a pool's repairs and replacements are on hold, or `None` for a
+    /// routine wait.
+    fn pool_hold(&self) -> Option<String> {
+        match self {
+            Self::Denied(denial) => match denial.rule {
+                GateRule::Pause => Some(LaunchHold::Paused.to_string()),
+                GateRule::Observe | GateRule::Breaker | GateRule::Budget => {
+                    Some(denial.reason.clone())
+                }
+                _ => None,
+            },
+            Self::Held(reason) => Some(reason.clone()),
+            Self::Brief(_) => None,
+        }
+    }
+}
+
+/// Builds the proposal that changes an operation's current step.
+pub(super) fn advance(operation: &Operation, change: Change, reason: &str) -> AdvanceOperation {
+    AdvanceOperation {
+        operation_id: operation.id.0,
+        node_id: operation.node_id.to_string(),
+        step: operation.step().map_or("", Step::name).to_owned(),
+        change: change.into(),
+        reason: reason.to_owned(),
+        ..AdvanceOperation::default()
+    }
+}
+
+impl<'a, N: FnMut() -> String> Planner<'a, N> {
+    pub(super) fn new(
+        launches: &'a LaunchPlanner<'a>,
+        breakers: &'a BreakerCheck<'a>,
+        schedulers: &'a Schedulers,
+        liveness: &'a Liveness,
+        calendar: LogTime,
+        new_id: N,
+    ) -> Self {
+        let (fleet, now) = (launches.fleet, launches.now);
+        let (gate, placements, steps) = (fleet.gate(now), BTreeMap::new(), Vec::new());
+        Self {
+            fleet,
+            now,
+            calendar,
+            gate,
+            launches,
+            breakers,
+            schedulers,
+            liveness,
+            new_id,
+            placements,
+            steps,
+        }
+    }
+
+    pub(super) fn plan(mut self) -> Vec<Kind> {
+        let (fleet, now) = (self.fleet, self.now);
+        let entry =
+            |node: &Node, waits_for: String| Entry { node_id: node.id.to_string(), waits_for };
+        let (due, current): (Vec<_>, Vec<_>) =
+            fleet.tracked_nodes().partition(|node| fleet.needs_refresh(node, now));
+        let mut refreshed: Vec<Entry> =
+            due.into_iter().map(|node| entry(node, String::new())).collect();
+        let mut operations: Vec<_> =
+            current.into_iter().filter_map(|node| Some((node, node.operation()?))).collect();
+        // The disruption budget is limited, so urgent operations go first, then older machines.
+        operations.sort_by_key(|(node, operation)| {
+            let age = fleet.instance_of(node).map(|instance| instance.created_at);
+            (fleet.rank(node, operation.cause, now), age)
+        });
+        let mut holds = BTreeMap::new();
+        for (node, operation) in operations {
+            let wait = self.advance(node, operation).err();
+            let is_remedy = !matches!(
+                operation.cause,
+                Cause::ScaleDown
+                    | Cause::Orphan
+                    | Cause::Preflight
+                    | Cause::NotJoined
+                    | Cause::Planned
+            );
+            if let Some((pool, hold)) =
+                node.pool.as_ref().zip(wait.as_ref().and_then(Wait::pool_hold))
+                && is_remedy
+            {
+                holds.entry(pool.as_str()).or_insert(hold);
+            }
+            let waits_for = match wait {
+                Some(Wait::Held(reason) | Wait::Brief(reason)) => truncate_reason(reason),
+                Some(Wait::Denied(_)) | None => String::new(),
+            };
+            if waits_for != *operation.waits_for {
+                refreshed.push(entry(node, waits_for));
+            }
+        }
+        let refresh = |nodes: &[Entry]| Kind::RefreshNodes(RefreshNodes { nodes: nodes.to_vec() });
+        self.steps.extend(refreshed.chunks(MAX_REFRESHED).map(refresh));
+        for pool in fleet.pools() {
+            let reason = truncate_reason(holds.remove(pool.name.as_str()).unwrap_or_default());
+            if reason != *pool.replacement_held {
+                self.steps.push(Kind::HoldReplacement(HoldReplacement {
+                    pool: pool.name.to_string(),
+                    reason,
+                }));
+            }
+        }
+        self.steps
+    }
+
+    /// Plans the operation's next step, or returns why the step must wait.
+    fn advance(&mut self, node: &'a Node, operation: &Operation) -> Result<(), Wait> {
+        // `Step::Check` is started by the active checks controller, on all nodes of a check run
+        // together.
+        let Some(step) = operation.step().filter(|step| *step != Step::Check) else {
+            return Ok(());
+        };
+        if self.is_being_exchanged(node, operation) {
+            return Err(Wait::Brief(
+                "the machine is being exchanged for a spare machine from another pool".to_owned(),
+            ));
+        }
+        if operation.cause == Cause::Unreachable
+            && operation.started_at.is_none()
+            && self.liveness.refused_agents().is_expected(node.id.as_str(), self.now.as_ms())
+        {
+            return Err(Wait::Brief(
+                "the node's agent has lost its secret, and is expected to register again"
+                    .to_owned(),
+            ));
+        }
+        let launch =
+            if self.fleet.wants_replacement(node) { self.launch(node, operation) } else { Ok(()) };
+        match step {
+            Step::LaunchReplacement => return launch,
+            Step::Drain if operation.started_at.is_some() => {
+                self.steps.extend(self.give_up(node, operation).map(Kind::AdvanceOperation));
+                return Ok(());
+            }
+            _ if operation.started_at.is_some() => return Ok(()),
+            // The orphans controller terminates the machine after the provider lists it again.
+            Step::Terminate if operation.cause == Cause::Orphan => {
+                return Err(Wait::Brief(
+                    "waiting for the provider to list the orphaned machine again".to_owned(),
+                ));
+            }
+            _ => {}
+        }
+        let start = self.check(node, operation, step)?;
+        let now_ms = self.now.as_ms();
+        if let Some(wait) =
+            compat::operations::drain_wait(self.fleet, self.schedulers, node, operation, now_ms)
+        {
+            return Err(Wait::Brief(wait));
+        }
+        let provider =
+            self.fleet.instance_of(node).map_or("", |instance| instance.provider.as_str());
+        if step == Step::Restart && !self.launches.restarts_machines(provider) {
+            let skip =
+                advance(operation, Change::Skip, "the node's provider does not support restarts");
+            self.steps.push(Kind::AdvanceOperation(skip));
+            return Ok(());
+        }
+        self.gate.charge(node);
+        self.steps.push(Kind::AdvanceOperation(start));
+        Ok(())
+    }
+
+    /// Returns whether the node's pool is about to borrow a spare from another pool. The failed
+    /// machine then moves to the lending pool, whose rules apply to it.
+    fn is_being_exchanged(&self, node: &Node, operation: &Operation) -> bool {
+        let pool = node.pool.as_ref().and_then(|pool| self.fleet.pool(pool.as_str()));
+        matches!(operation.cause, Cause::Fault | Cause::Unreachable)
+            && pool.is_some_and(|pool| lender(self.fleet, pool, self.now.as_ms()).is_some())
+    }
+
+    /// Returns the proposal that ends a drain whose remaining work the operation may end.
+    fn give_up(&self, node: &Node, operation: &Operation) -> Option<AdvanceOperation> {
+        let seen = self.schedulers.observe(self.fleet, node, self.now);
+        let clearance = self.fleet.clear(node, &seen, self.now).ok()?;
+        let reason = match clearance.witness() {
+            Witness::Busy => gave_up(&seen.occupancy),
+            Witness::Dead => format!("only dead work is left: {}", seen.occupancy.work()),
+            Witness::Idle | Witness::Unspecified => return None,
+        };
+        let skip = self.with_evidence(advance(operation, Change::Skip, &reason), &clearance);
+        self.fleet
+            .supports(Feature::Occupancy)
+            .then_some(AdvanceOperation { jobs: Vec::new(), ..skip })
+    }
+
+    /// Adds a clearance to a proposal.
+    fn with_evidence(&self, proposal: AdvanceOperation, clearance: &Clearance) -> AdvanceOperation {
+        if let Some(witness) = compat::operations::fixed_witness(self.fleet) {
+            return AdvanceOperation { witness: witness.into(), ..proposal };
+        }
+        AdvanceOperation {
+            witness: clearance.witness().into(),
+            observed_ms: clearance.observed_at().as_ms(),
+            jobs: clearance.jobs().to_vec(),
+            ..proposal
+        }
+    }
+
+    /// Checks whether the safety rules and the leader's own observations allow `step`. Returns the
+    /// proposal that starts it.
+    fn check(
+        &mut self,
+        node: &Node,
+        operation: &Operation,
+        step: Step,
+    ) -> Result<AdvanceOperation, Wait> {
+        let start = self.start(node, operation, step);
+        // A node whose running jobs are unknown counts as busy.
+        let witness = start.as_ref().map_or(Witness::Busy, AdvanceOperation::witness);
+        let start = match (self.gate.check(node, step, witness), start) {
+            (Ok(_) | Err(Denial { rule: GateRule::Witness, .. }), Err(wait)) => return Err(wait),
+            (Err(Denial { rule: GateRule::Witness, reason, .. }), Ok(_)) => {
+                return Err(Wait::Held(reason));
+            }
+            (Err(denial), _) => return Err(Wait::Denied(denial)),
+            (Ok(_), Ok(start)) => start,
+        };
+        let may_be_outage = matches!(operation.cause, Cause::Fault | Cause::Unreachable);
+        // A rollout that has already modified a machine finishes that machine even if the
+        // maintenance window has closed.
+        let rollout = self.fleet.rollout_of(operation).filter(|_| !operation.has_acted());
+        let (fleet, pool) = (self.fleet, node.pool.as_ref());
+        if let Some(wait) = rollout.and_then(|one| window_wait(fleet, one, pool, self.calendar)) {
+            return Err(Wait::Brief(wait));
+        }
+        let about_to_open = may_be_outage.then(|| self.breakers.imminent(node)).flatten();
+        about_to_open.map_or(Ok(start), |reason| Err(Wait::Held(reason)))
+    }
+
+    /// Returns the proposal that starts `step`, or why the node's work makes it wait.
+    fn start(
+        &self,
+        node: &Node,
+        operation: &Operation,
+        step: Step,
+    ) -> Result<AdvanceOperation, Wait> {
+        let (fleet, now_ms) = (self.fleet, self.now.as_ms());
+        let is_lost = operation.cause == Cause::Unreachable;
+        match self.schedulers.protection(fleet, node, now_ms).filter(|_| is_lost) {
+            Some(one) if one.is_brief() => return Err(Wait::Brief(one.describe(node))),
+            Some(one) => return Err(Wait::Held(one.describe(node))),
+            None => {}
+        }
+        let start = advance(operation, Change::Start, "");
+        // A job would make the check fail, which condemns the machine.
+        if step == Step::Preflight && self.schedulers.is_busy(fleet, node, now_ms) == Some(true) {
+            return Err(Wait::Held(
+                "the preflight check waits for the node's jobs to end".to_owned(),
+            ));
+        }
+        if !step.ends_work() {
+            // Only the drain for a distant interruption depends on the node's work.
+            let is_idle = is_lost
+                || (self.schedulers.is_busy(fleet, node, now_ms) == Some(false)
+                    && self.schedulers.observe(fleet, node, self.now).occupancy.jobs().is_empty());
+            let witness = if is_idle { Witness::Idle } else { Witness::Unspecified };
+            return Ok(AdvanceOperation { witness: witness.into(), ..start });
+        }
+        let seen = self.schedulers.observe(fleet, node, self.now);
+        match fleet.clear(node, &seen, self.now) {
+            Ok(clearance) => Ok(self.with_evidence(start, &clearance)),
+            Err(why) if matches!(seen.occupancy, Occupancy::Busy(_)) => Err(Wait::Held(why)),
+            Err(why) => Err(Wait::Brief(why)),
+        }
+    }
+
+    /// Launches a node's replacement. If none is needed or possible, a machine that is broken or
+    /// that an operator wants replaced is removed without waiting for one.
+    fn launch(&mut self, node: &'a Node, operation: &Operation) -> Result<(), Wait> {
+        self.check(node, operation, Step::LaunchReplacement)?;
+        let fleet = self.fleet;
+        let Some(instance) = fleet.instance_of(node) else { return Ok(()) };
+        let Some(spec) = fleet.pool_spec(instance.pool.as_str()) else { return Ok(()) };
+        let is_current = operation.step() == Some(Step::LaunchReplacement);
+        // A machine that is being terminated ahead of its replacement is already subtracted from
+        // the pool's surplus, so it is added back here.
+        let is_leaving = i64::from(!is_current && operation.goal == Step::Terminate);
+        let is_needed = self.gate.surplus(node) + is_leaving < 1;
+        let outcome = match is_needed {
+            true => self
+                .request(spec, instance, operation)
+                .map_err(|hold| Wait::Held(hold.to_string()))?,
+            false => Err("the pool is above its target, and needs no replacement"),
+        };
+        let surges = fleet.rollout_of(operation).is_some_and(|one| one.spec.max_surge.is_some());
+        let must_wait = operation.cause == Cause::Interruption || (surges && is_needed);
+        match outcome {
+            Ok(request) => {
+                self.gate.add_surplus(node, is_leaving);
+                self.steps.push(Kind::RequestInstance(RequestInstance {
+                    replaces: instance.id.to_string(),
+                    reason: format!("replaces {}: {}", instance.id, operation.reason),
+                    ..request
+                }));
+            }
+            Err(reason) if is_current && !must_wait => {
+                self.gate.add_surplus(node, -1);
+                self.steps.push(Kind::AdvanceOperation(advance(operation, Change::Skip, reason)));
+            }
+            Err(reason) => return Err(Wait::Held(reason.to_owned())),
+        }
+        self.gate.charge(node);
+        Ok(())
+    }
+
+    /// Builds a launch request for a pool. The inner error means that a machine must be terminated
+    /// first. The outer error means that launches are on hold for now.
+    fn request(
+        &mut self,
+        spec: &'a PoolSpec,
+        instance: &Instance,
+        operation: &Operation,
+    ) -> Result<Result<RequestInstance, &'static str>, LaunchHold> {
+        let (fleet, now) = (self.fleet, self.now);
+        let (placement, room) = self.placements.entry(&spec.name).or_insert_with(|| {
+            let room = spec.max_nodes.saturating_sub(fleet.pool_counts(&spec.name).occupancy());
+            (PlacementState::first(fleet, spec, now), room)
+        });
+        // Rollouts must leave enough room below `max_nodes` to replace the pool's lost machines.
+        let lost = match operation.cause {
+            Cause::Planned => fleet.pool(&spec.name).map_or(0, |pool| {
+                let wanted = pool.grown_to.min(fleet.wanted_size(pool));
+                wanted.saturating_sub(fleet.pool_counts(&spec.name).size())
+            }),
+            _ => 0,
+        };
+        let is_sold_out = self.launches.is_sold_out(spec, placement);
+        // With no provider capacity, a healthy machine is kept unless its replacement could use the
+        // capacity that terminating it frees.
+        let is_futile = is_sold_out
+            && operation.cause == Cause::Planned
+            && !self.launches.could_reuse(spec, instance, placement);
+        if *room <= lost && !is_futile {
+            return Ok(Err("the pool is at max_nodes, so no replacement can be launched first"));
+        }
+        if is_sold_out && !is_futile {
+            return Ok(Err("the pool's providers have no capacity for a replacement"));
+        }
+        let request = self.launches.request(spec, &(self.new_id)(), placement)?;
+        *room = room.saturating_sub(1);
+        Ok(Ok(request))
+    }
+}

@@ -1,0 +1,130 @@
+//! Raises an alert for every drain or operation that has no end in sight.
+
+use std::time::Duration;
+
+use navarch_fleet::{
+    Cause, FleetState, Gate, GateRule, JobRule, LogTime, Node, Observed, Occupancy, Operation,
+    OperationState, SchedulingState, Step,
+};
+use navarch_proto::fleet::Witness;
+
+use crate::{
+    alert::alert_rules::{AlertSource, Condition},
+    scheduler::schedulers::Schedulers,
+};
+
+/// How long a wait without a deadline lasts before it raises an alert: one hour.
+const LONG_MS: u64 = 3_600_000;
+/// How long an eviction must keep failing, or a node's work stay unknown, to raise an alert.
+const STUCK_FOR: Duration = Duration::from_mins(1);
+
+/// The source of the `waiting` alerts.
+pub(crate) struct Waits(pub(crate) Schedulers);
+
+impl AlertSource for Waits {
+    fn conditions(&self, fleet: &FleetState, now_ms: u64) -> Vec<Condition> {
+        let now = LogTime::from_ms(now_ms);
+        let mut gate = fleet.gate(now);
+        let waits = fleet.tracked_nodes().filter_map(|node| {
+            let (text, lasting) = self
+                .for_work(fleet, node, now)
+                .or_else(|| Some((for_step(fleet, &mut gate, node, now)?, Duration::ZERO)))?;
+            let (key, subject) =
+                (format!("waiting/{}", node.number.0), format!("node/{}", node.id));
+            Some(Condition { key, subject, text, lasting })
+        });
+        waits.filter(|_| JobRule::Alert.is_enforced()).collect()
+    }
+}
+
+impl Waits {
+    /// Describes a wait for a node's work that needs a person, and how long it must last for that.
+    fn for_work(
+        &self,
+        fleet: &FleetState,
+        node: &Node,
+        now: LogTime,
+    ) -> Option<(String, Duration)> {
+        let operation = node.operation();
+        let next = operation.filter(|one| one.command.is_none()).and_then(Operation::step);
+        let is_terminating = fleet.instance_of(node).is_some_and(|one| !one.is_live());
+        let is_draining = matches!(node.administrative, SchedulingState::Draining(_));
+        let waits = node.administrative.unfinished_drain().is_some()
+            || (is_draining && is_terminating)
+            || next.is_some_and(Step::ends_work);
+        // A lost node that its scheduler protects has an alert of its own.
+        if !waits || self.0.protection(fleet, node, now.as_ms()).is_some() {
+            return None;
+        }
+        let seen = self.0.observe(fleet, node, now);
+        let is_clear = match fleet.instance_of(node).filter(|_| is_terminating) {
+            Some(one) => fleet.clear_call(one, Step::Terminate, |_| seen.clone(), now).is_ok(),
+            None => fleet.clear(node, &seen, now).is_ok() && seen.obstacle.is_none(),
+        };
+        let deadline = fleet.permissions(node, now).map(|one| one.deadline()).min();
+        if is_clear || ends_in_time(deadline, &seen, now) {
+            return None;
+        }
+        let since = node.drain_requested_at().or(operation.map(|one| one.created_at));
+        let is_long = since.or(node.maintenance_since())?.plus_ms(LONG_MS) <= now;
+        let is_stuck = seen.obstacle.is_some() || matches!(seen.occupancy, Occupancy::Unknown(_));
+        let lasting = match deadline {
+            _ if is_stuck => STUCK_FOR,
+            _ if node.is_overdue(&seen, now) => Duration::ZERO,
+            // The eviction follows at the scheduler's next poll.
+            Some(_) => STUCK_FOR,
+            None => is_long.then_some(Duration::ZERO)?,
+        };
+        Some((describe(node, &seen, deadline), lasting))
+    }
+}
+
+/// Returns whether a deadline is still to come, or evicted work is within a moderate grace period.
+fn ends_in_time(deadline: Option<LogTime>, seen: &Observed, now: LogTime) -> bool {
+    deadline.is_some_and(|at| {
+        now < at || seen.grace_ends.is_some_and(|end| now < end && now < at.plus_ms(LONG_MS))
+    })
+}
+
+fn describe(node: &Node, seen: &Observed, deadline: Option<LogTime>) -> String {
+    let id = &node.id;
+    let who = node
+        .operation()
+        .map_or("the drain".to_owned(), |one| format!("operation {} ({})", one.id, one.cause));
+    let work = Some(seen.occupancy.work()).filter(|work| !work.is_empty());
+    let work = work.unwrap_or_else(|| "an eviction".to_owned());
+    let limit =
+        if deadline.is_some() { "after its deadline" } else { "without a running deadline" };
+    let obstacle = seen.obstacle.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
+    format!(
+        "{who} of node {id} is waiting {limit} for {work}{obstacle}; see `navarch explain node {id}`"
+    )
+}
+
+/// Describes an operation that has made no progress for an hour, unless it waits for a time or for
+/// an operator who has stopped it. Breakers and blocked operations have alerts of their own.
+fn for_step(fleet: &FleetState, gate: &mut Gate<'_>, node: &Node, now: LogTime) -> Option<String> {
+    let operation = node.operation().filter(|one| one.state == OperationState::Running)?;
+    let step = operation.step().filter(|step| !step.is_passive() && *step != Step::Check)?;
+    let since = operation.done.last().map_or(operation.created_at, |one| one.at);
+    if now < since.max(operation.started_at.unwrap_or(since)).plus_ms(LONG_MS) {
+        return None;
+    }
+    let is_deliberate = match gate.check(node, step, Witness::Unspecified).map_err(|one| one.rule) {
+        Err(GateRule::Budget | GateRule::Needed | GateRule::NotDrained | GateRule::Witness) => {
+            false
+        }
+        Err(GateRule::Rollout) => fleet.rollout_of(operation).is_some_and(|one| !one.is_at_work()),
+        Err(_) => true,
+        // A rollout waits for its maintenance window before it drains a node.
+        Ok(_) => operation.cause == Cause::Planned && step == Step::Drain,
+    };
+    let info = fleet.operation_info(operation, gate);
+    (!is_deliberate && info.deadline.is_none()).then(|| {
+        let (id, cause, message) = (operation.id, operation.cause, info.message);
+        format!(
+            "operation {id} ({cause}) of node {} has been at step {step} for an hour: {message}",
+            node.id
+        )
+    })
+}

@@ -1,0 +1,270 @@
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use async_trait::async_trait;
+use futures::future::join_all;
+use navarch_fleet::{
+    EventKind, FleetState, InstanceState, LogTime, Now, Pool, limits::MAX_REASON_BYTES,
+    needs_demand,
+};
+use navarch_proto::fleet::{DecisionInputs, Demand, PoolSpec, SetPoolTarget, proposal::Kind};
+use navarch_scaling::{
+    Autoscalers, Cause, Decision, Limits, PoolView, ScalingHolds,
+    metrics_source::{AutoscalerPass, MetricsQuery, ResolvedMetrics, Sources, in_service},
+    to_inputs, with_demand,
+};
+use navarch_store::leader::{Controller, LeaderSession, Report};
+
+use crate::{
+    compat,
+    instance::launch::provisioning_delay::provisioning_delay_ms,
+    scheduler::schedulers::{SchedulerAnswer, Schedulers},
+};
+
+const NAME: &str = "autoscaler";
+
+/// The controller that sets each pool's target to its strategy's decision, within the pool's
+/// limits.
+pub(crate) struct Autoscaler {
+    metrics: Arc<Sources>,
+    autoscalers: Autoscalers,
+    schedulers: Schedulers,
+}
+
+/// The metrics of each pool that needs any, by pool name. If the utilization of some nodes is
+/// unknown, the second value is an upper bound on the pool's utilization.
+type Gathered<'a> = BTreeMap<&'a str, (ResolvedMetrics, Option<f64>)>;
+
+/// Counts of a pool's running instances that provide no capacity.
+#[derive(Clone, Copy, Default)]
+struct UnavailableCounts {
+    /// Number of instances whose node is drained, lost or unhealthy.
+    out_of_service: u32,
+    /// Number of instances that will be repaired or replaced automatically.
+    to_be_replaced: u32,
+}
+
+impl Autoscaler {
+    pub(crate) fn new(metrics: Arc<Sources>, autoscalers: Autoscalers) -> Self {
+        Self { metrics, autoscalers, schedulers: Schedulers::default() }
+    }
+
+    /// Makes the controller use the demand that schedulers report.
+    pub(crate) fn with_schedulers(self, schedulers: Schedulers) -> Self {
+        Self { schedulers, ..self }
+    }
+
+    /// Queries the metrics of all pools concurrently, so that the delays of a slow metrics source
+    /// do not add up.
+    async fn gather<'a>(&self, fleet: &'a FleetState, now_ms: u64) -> Gathered<'a> {
+        let queries = pools(fleet).filter_map(|pool| {
+            let needs = self.autoscalers.needs(pool);
+            (!needs.is_none()).then_some(MetricsQuery { fleet, pool, needs, now_ms })
+        });
+        let queries: Vec<_> = queries.collect();
+        let busy = queries.iter().filter(|query| query.needs.utilization);
+        let busy: Vec<_> = busy.map(|query| query.pool).collect();
+        self.metrics.prepare(AutoscalerPass { fleet, pools: &busy, now_ms });
+        let results = queries.into_iter().map(|query| async move {
+            (query.pool.name.as_str(), self.metrics.query_with_ceiling(query).await)
+        });
+        join_all(results).await.into_iter().collect()
+    }
+}
+
+/// Returns the configured pools that are not retiring.
+fn pools(fleet: &FleetState) -> impl Iterator<Item = &PoolSpec> {
+    let all = fleet.spec().map_or(&[][..], |spec| &spec.pools);
+    all.iter().filter(|pool| !pool.retiring)
+}
+
+fn plan(
+    fleet: &FleetState,
+    gathered: &Gathered<'_>,
+    autoscalers: &Autoscalers,
+    schedulers: &Schedulers,
+    now: Now,
+) -> Vec<Kind> {
+    let now_ms = now.fleet.as_ms();
+    let unavailable = unavailable(fleet, now_ms);
+    let decide = |spec: &PoolSpec| {
+        let name = spec.name.as_str();
+        let pool = fleet.pool(name).filter(|pool| !is_steady(spec, pool, autoscalers, now_ms))?;
+        let (found, ceiling) = gathered.get(name).cloned().unwrap_or_default();
+        let unavailable = unavailable.get(name).copied().unwrap_or_default();
+        let demand = match schedulers.of(fleet, &pool.name, now_ms) {
+            _ if !spec.autoscaling.as_ref().is_some_and(needs_demand) => None,
+            // Skip the pool until the first scheduler poll finishes, which takes only seconds.
+            SchedulerAnswer::NotYet => return None,
+            SchedulerAnswer::NoScheduler => Some(Demand::default()),
+            SchedulerAnswer::Silent(why) => Some(Demand { nodes: None, figures: why }),
+            SchedulerAnswer::Fresh(view) => {
+                // A pool that was created after the scheduler's last poll is skipped until the next
+                // poll.
+                let demand = view.demands.get(name)?;
+                Some(Demand { nodes: demand.nodes, figures: demand.summary.clone() })
+            }
+        };
+        let filled = demand.as_ref().map(|demand| filled(spec, demand));
+        let spec = filled.as_ref().unwrap_or(spec);
+        // Schedules follow the calendar, so all times that a strategy sees are converted to it.
+        let mut view = PoolView {
+            now_ms: now.calendar.as_ms(),
+            ..view(fleet, spec, pool, found, unavailable)
+        };
+        view.history.iter_mut().for_each(|sample| sample.at_ms = now.on_calendar(sample.at_ms));
+        let until_ms = |time: Option<LogTime>| now.on_calendar(time.map_or(0, LogTime::as_ms));
+        if autoscalers.needs(spec).history {
+            view.provisioning_delay_ms = provisioning_delay_ms(fleet, name);
+        }
+        let gates = ScalingHolds {
+            scale_up_after_ms: until_ms(pool.cooldown.up),
+            scale_down_after_ms: until_ms(pool.cooldown.down),
+            hold_until_ms: until_ms(pool.hold_until),
+        };
+        let decision =
+            decide_safely(&mut view, ceiling, |view| autoscalers.plan(spec, view, gates));
+        // The target is not raised for unhealthy nodes while a breaker is open, because they may
+        // have recovered by the time it closes.
+        let stopped = fleet.pool_stopped_by(name, now.fleet).is_some();
+        let waits = pool.paused || (decision.cause == Cause::Repair && stopped);
+        let decided = proposal(pool, view.limits, decision).filter(|_| !waits)?;
+        let inputs = Some(DecisionInputs { demand, ..to_inputs(&view, gates) });
+        Some(Kind::SetPoolTarget(SetPoolTarget { inputs, ..decided }))
+    };
+    pools(fleet).filter_map(decide).collect()
+}
+
+/// Makes a scaling decision from the known utilization. The pool is scaled down only if that would
+/// also be correct with every node of unknown utilization fully busy. Otherwise the decision is "no
+/// data", which is also recorded in `view`.
+fn decide_safely(
+    view: &mut PoolView,
+    ceiling: Option<f64>,
+    decide: impl Fn(&PoolView) -> Decision,
+) -> Decision {
+    let decision = decide(view);
+    if ceiling.is_none() || decision.target >= view.target {
+        return decision;
+    }
+    let if_busy = decide(&PoolView { utilization: ceiling, ..view.clone() });
+    if if_busy.target <= decision.target {
+        return decision;
+    }
+    let reason = "some nodes are unhealthy or report no GPU utilization, and may be busy";
+    view.utilization = None;
+    reason.clone_into(&mut view.origins.utilization);
+    Decision::no_data(&PoolView { limits: decision.limits, ..view.clone() }, reason)
+}
+
+/// Returns a copy of the pool's configuration with the scheduler's demand filled into its strategy.
+fn filled(spec: &PoolSpec, demand: &Demand) -> PoolSpec {
+    let autoscaling = spec.autoscaling.as_ref().map(|strategy| with_demand(strategy, demand));
+    PoolSpec { autoscaling, ..spec.clone() }
+}
+
+/// Returns whether the pool has no scaling strategy and its target is steady within its limits, so
+/// that the autoscaler can skip the pool.
+fn is_steady(spec: &PoolSpec, pool: &Pool, autoscalers: &Autoscalers, now_ms: u64) -> bool {
+    let limits = Limits { min: spec.min_nodes, max: spec.max_nodes };
+    let last = pool.decision.as_ref().map(|last| last.cause.as_str());
+    let held = pool.hold_until.is_some_and(|until| now_ms < until.as_ms());
+    let holds = limits.clamp(pool.target) == pool.target;
+    autoscalers.has_only_limits(spec) && holds && !held && last == Some(Cause::Steady.as_str())
+}
+
+/// Counts each pool's unavailable instances. Only inactive nodes are scanned, so a healthy fleet
+/// costs nothing.
+fn unavailable(fleet: &FleetState, now_ms: u64) -> BTreeMap<&str, UnavailableCounts> {
+    let mut pools: BTreeMap<&str, UnavailableCounts> = BTreeMap::new();
+    for node in fleet.inactive_nodes() {
+        let instance = fleet.instance_of(node);
+        // The retained record of a terminated instance does not count as missing capacity.
+        let Some(instance) = instance.filter(|one| one.state == InstanceState::Running) else {
+            continue;
+        };
+        let unavailable = pools.entry(instance.pool.as_str()).or_default();
+        unavailable.out_of_service += u32::from(!in_service(node));
+        unavailable.to_be_replaced +=
+            u32::from(compat::autoscaler::is_to_be_replaced(fleet, node, now_ms));
+    }
+    pools
+}
+
+fn view(
+    fleet: &FleetState,
+    spec: &PoolSpec,
+    pool: &Pool,
+    found: ResolvedMetrics,
+    unavailable: UnavailableCounts,
+) -> PoolView {
+    let counts = fleet.pool_counts(&spec.name);
+    // Spares are subtracted because strategies compare the size with the target, which excludes
+    // spares.
+    let spares =
+        fleet.wanted_spares(&spec.name, pool.target).min(counts.size().saturating_sub(pool.target));
+    PoolView {
+        target: pool.target,
+        size: counts.size() - spares,
+        healthy: counts.running.saturating_sub(unavailable.out_of_service),
+        booting: counts.provisioning + counts.pending_registration,
+        replacing: counts.terminating + counts.failed_with_machine + unavailable.to_be_replaced,
+        limits: Limits { min: spec.min_nodes, max: spec.max_nodes },
+        utilization: found.utilization,
+        history: found.history,
+        pending_jobs: found.pending_jobs,
+        queue_depth: found.queue_depth,
+        origins: found.origins,
+        ..PoolView::default()
+    }
+}
+
+/// Returns a proposal if the decision changes the target or its cause, or gives a new reason for
+/// missing data. Repeated decisions are not logged. The target is clamped because a schedule window
+/// may exceed the pool's limits.
+fn proposal(pool: &Pool, limits: Limits, decision: Decision) -> Option<SetPoolTarget> {
+    let target = limits.clamp(decision.target);
+    let starts_cooldown = decision.starts_cooldown();
+    let mut reason = decision.reason;
+    reason.truncate(reason.floor_char_boundary(MAX_REASON_BYTES));
+    let last = pool.decision.as_ref().map_or("", |last| last.cause.as_str());
+    let cause = decision.cause.as_str();
+    let is_new = cause != last || (decision.cause == Cause::NoData && *pool.reason != *reason);
+    (target != pool.target || is_new).then(|| SetPoolTarget {
+        pool: pool.name.as_str().to_owned(),
+        target,
+        start_cooldown: starts_cooldown,
+        reason,
+        pool_revision: pool.revision.0,
+        cause: cause.to_owned(),
+        inputs: None,
+    })
+}
+
+#[async_trait]
+impl Controller for Autoscaler {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn period(&self, fleet: &FleetState, _: u64) -> Duration {
+        Duration::from_millis(fleet.settings().autoscale_interval_ms)
+    }
+
+    fn trigger_events(&self) -> &'static [EventKind] {
+        &[EventKind::PoolCreated, EventKind::PoolChanged, EventKind::PoolDemandReported]
+    }
+
+    async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
+        let mut report = Report::default();
+        let fleet = leader.view().fleet;
+        let now = leader.store().now();
+        let gathered = self.gather(&fleet, now.fleet.as_ms()).await;
+        let steps = plan(&fleet, &gathered, &self.autoscalers, &self.schedulers, now);
+        let _ = leader.apply_steps(steps, &mut report).await;
+        report
+    }
+}
+
+#[cfg(test)]
+#[path = "autoscaler_test.rs"]
+mod tests;

@@ -1,0 +1,20 @@
+//! Sets pool sizes and scales pools down.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `autoscaler` | the controller that sets each pool's target from its strategy and limits |
+//! | `scale_down` | the controller that drains and terminates instances above the target |
+//! | `removals` | creates and cancels the operations that remove surplus machines |
+//! | `spares` | the controller that activates spares and turns surplus nodes into spares |
+//! | `retirement` | the controller that deletes removed pools and providers once they are empty |
+
+pub(crate) mod autoscaler;
+pub(crate) mod removals;
+pub(crate) mod retirement;
+pub(crate) mod scale_down;
+pub(crate) mod spares;
+
+#[cfg(test)]
+mod autoscaling_metrics_test;
+#[cfg(test)]
+mod unknown_utilization_test;

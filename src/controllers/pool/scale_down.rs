@@ -1,0 +1,215 @@
+use std::{sync::Arc, time::Duration};
+
+use async_trait::async_trait;
+use navarch_fleet::{
+    Cause, Condition, ConditionClass, EventKind, FleetState, IDLE_AFTER_SECONDS, Instance, LogTime,
+    Pool, SchedulingState,
+};
+use navarch_proto::fleet::{HoldScaleDown, proposal::Kind};
+use navarch_scaling::ScaleDownPlan;
+use navarch_store::{
+    leader::{Controller, LeaderSession, Report},
+    liveness::Liveness,
+};
+
+use super::removals::{self, Kept};
+use crate::{
+    compat,
+    operation::drain::drain_backoff::DrainBackoff,
+    reasons::truncate_reason,
+    scheduler::{
+        occupation::Occupation,
+        schedulers::{SchedulerAnswer, Schedulers},
+        view::SchedulerView,
+    },
+};
+
+const NAME: &str = "scale-down";
+
+/// The controller that drains and then terminates a pool's surplus instances, or all instances of a
+/// retiring pool. Idle machines go first, and nothing is removed while the pool's scheduler is
+/// unreachable.
+pub(crate) struct ScaleDown {
+    liveness: Arc<Liveness>,
+    schedulers: Schedulers,
+    drain_backoff: DrainBackoff,
+}
+
+/// Which of a pool's machines a scale-down removes, and which it keeps.
+#[derive(Default)]
+struct Choice<'a> {
+    removed: Vec<&'a Instance>,
+    kept: Kept<'a>,
+    /// Why the scheduler keeps the pool from scaling down to its target, or empty if it does not.
+    blocked: String,
+}
+
+impl ScaleDown {
+    pub(crate) fn new(liveness: Arc<Liveness>) -> Self {
+        Self { liveness, schedulers: Schedulers::default(), drain_backoff: DrainBackoff::default() }
+    }
+
+    /// Makes the controller choose machines by the work that schedulers report.
+    pub(crate) fn with_schedulers(self, schedulers: Schedulers) -> Self {
+        Self { schedulers, ..self }
+    }
+
+    fn plan(&self, fleet: &FleetState, now_ms: u64) -> Vec<Kind> {
+        let (mut steps, mut kept) = (Vec::new(), Kept::new());
+        for spec in fleet.spec().map_or(&[][..], |spec| &spec.pools) {
+            let Some(pool) = fleet.pool(&spec.name).filter(|pool| !pool.paused) else { continue };
+            let answer = self.schedulers.of(fleet, &pool.name, now_ms);
+            let view = match &answer {
+                SchedulerAnswer::NotYet => continue,
+                SchedulerAnswer::Silent(why) => {
+                    steps.extend(note(pool, why.clone()));
+                    continue;
+                }
+                SchedulerAnswer::NoScheduler => None,
+                SchedulerAnswer::Fresh(view) => Some(&**view),
+            };
+            let choice = self.choose(fleet, pool, view, now_ms);
+            steps.extend(note(pool, choice.blocked));
+            let begin = |one: &&Instance| removals::begin(fleet, one, LogTime::from_ms(now_ms));
+            steps.extend(
+                compat::scale_down::remove(fleet, spec, view, &choice.removed, now_ms)
+                    .unwrap_or_else(|| choice.removed.iter().filter_map(begin).collect()),
+            );
+            if !compat::scale_down::keeps_earlier_choice(fleet, view) {
+                kept.extend(choice.kept);
+            }
+        }
+        steps.extend(
+            compat::scale_down::cancel_needless(fleet, &kept, now_ms)
+                .unwrap_or_else(|| removals::cancel_needless(fleet, &kept)),
+        );
+        steps
+    }
+
+    /// Chooses the machines that bring a pool down to its target.
+    fn choose<'a>(
+        &self,
+        fleet: &'a FleetState,
+        pool: &Pool,
+        view: Option<&SchedulerView>,
+        now_ms: u64,
+    ) -> Choice<'a> {
+        let plan = ScaleDownPlan::of(fleet, &self.liveness, pool, LogTime::from_ms(now_ms));
+        let (mut choice, mut candidates) = (Choice::default(), Vec::new());
+        if plan.awaited.is_some() {
+            return choice;
+        }
+        for &one in &plan.candidates {
+            // Removing a pool also removes the nodes that the scheduler protects from scale-down.
+            let protector = view.filter(|_| !fleet.is_retiring(pool.name.as_str()));
+            match protector.and_then(|view| view.scale_down_protection(fleet, one)) {
+                Some(why) => drop(choice.kept.insert(one.id.as_str(), why)),
+                None => candidates.push(one),
+            }
+        }
+        if candidates.len() < plan.count {
+            choice.blocked = choice.kept.values().next().cloned().unwrap_or_default();
+        }
+        let is_held = |one: &Instance| self.is_held(fleet, one, now_ms);
+        let occupation = |one: &Instance| {
+            let by_scheduler = view.map_or(Occupation::Idle, |view| view.occupation(fleet, one));
+            self.by_agent(fleet, one).map_or(by_scheduler, |other| other.max(by_scheduler))
+        };
+        // Machines that the cloud is taking are sorted first, and then idle ones. If an idle machine's
+        // drain is being delayed after a refusal, the pool waits instead of draining a busy machine.
+        candidates.sort_by_cached_key(|one| {
+            let occupation = occupation(one);
+            let is_there = occupation >= Occupation::Busy || !plan.may_be_gone(one);
+            (!is_being_reclaimed(fleet, one), is_there, occupation, is_held(one))
+        });
+        for one in candidates.split_off(plan.count.min(candidates.len())) {
+            choice.kept.insert(one.id.as_str(), "the scale-down chose another machine".to_owned());
+        }
+        // A machine without a node cannot be drained, so it stays while it may have work.
+        let may_work = |one: &Instance| {
+            fleet.node_of_instance(one.id.as_str()).is_none()
+                && self.schedulers.work_without_agent(fleet, one, now_ms).is_some()
+        };
+        candidates.retain(|one| !is_held(one) && !may_work(one));
+        Choice { removed: candidates, ..choice }
+    }
+
+    /// Returns how a machine is used, if its agent last reported GPU processes.
+    fn by_agent(&self, fleet: &FleetState, instance: &Instance) -> Option<Occupation> {
+        let node = fleet.node_of_instance(instance.id.as_str()).filter(|node| !node.is_lost())?;
+        let (report, _) = self.liveness.witnesses().processes(node.number)?;
+        let is_idle = report.idle_seconds >= IDLE_AFTER_SECONDS && !fleet.has_workload_system(node);
+        (report.in_use && fleet.has_agent_witness(node)).then_some(if is_idle {
+            Occupation::Serving
+        } else {
+            Occupation::Busy
+        })
+    }
+
+    /// Returns whether the workload system recently refused to drain the instance's node, so that
+    /// another instance is preferred.
+    fn is_held(&self, fleet: &FleetState, instance: &Instance, now_ms: u64) -> bool {
+        let node = fleet.node_of_instance(instance.id.as_str());
+        node.is_some_and(|node| match node.administrative {
+            SchedulingState::Active | SchedulingState::Cordoned => {
+                self.drain_backoff.hold(node.id.as_str(), now_ms)
+            }
+            SchedulingState::Draining(_) | SchedulingState::Terminated => false,
+        })
+    }
+}
+
+/// Returns whether a machine is draining because its cloud is about to take it away.
+fn is_being_reclaimed(fleet: &FleetState, instance: &Instance) -> bool {
+    let is_final = |one: &Condition| one.class == ConditionClass::Interruption && !one.is_reboot;
+    fleet.node_of_instance(instance.id.as_str()).is_some_and(|node| {
+        node.operation().is_some_and(|one| one.cause == Cause::Interruption && one.drain.is_some())
+            && node.conditions().iter().any(is_final)
+    })
+}
+
+/// Returns the proposal that records why the pool cannot scale down. An empty reason clears it.
+fn note(pool: &Pool, reason: String) -> Option<Kind> {
+    let reason = truncate_reason(reason);
+    (*pool.scale_down_held != *reason).then(|| {
+        let pool = pool.name.to_string();
+        Kind::HoldScaleDown(HoldScaleDown { pool, reason })
+    })
+}
+
+#[async_trait]
+impl Controller for ScaleDown {
+    fn name(&self) -> &'static str {
+        NAME
+    }
+
+    fn period(&self, _: &FleetState, _: u64) -> Duration {
+        Duration::from_secs(5)
+    }
+
+    fn trigger_events(&self) -> &'static [EventKind] {
+        &[
+            EventKind::PoolChanged,
+            EventKind::PoolRetiring,
+            EventKind::PoolScaled,
+            EventKind::PoolDecided,
+            EventKind::PoolResumed,
+            EventKind::NodeDrained,
+            EventKind::InstanceRunning,
+            EventKind::InstanceBought,
+        ]
+    }
+
+    async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
+        let mut report = Report::default();
+        let fleet = leader.view().fleet;
+        self.drain_backoff.read(&fleet);
+        let steps = self.plan(&fleet, leader.now_ms());
+        let _ = leader.apply_steps(steps, &mut report).await;
+        report
+    }
+}
+
+#[cfg(test)]
+#[path = "scale_down_test.rs"]
+mod tests;

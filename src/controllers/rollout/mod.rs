@@ -1,0 +1,6 @@
+//! Applies a change to the nodes of a pool, a few at a time.
+
+pub(crate) mod rollouts;
+
+#[cfg(test)]
+pub(crate) mod rollouts_test;

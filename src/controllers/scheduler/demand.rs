@@ -1,0 +1,211 @@
+//! Computes how many machines each pool needs for its running and pending jobs.
+
+use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
+
+use navarch_fleet::{EventKind, Feature, FleetState, scales_by_demand};
+use navarch_proto::fleet::{
+    LearnedShapes, NotifierSpec, PoolDemand, PoolSpec, RecordPoolDemand, proposal::Kind,
+};
+use navarch_scheduler::{Demand, IdleCheck, PoolWork, demands};
+
+use super::{
+    capacity::{Usage, current_instances, gpus_per_node, partition},
+    view::SchedulerView,
+};
+
+/// Maximum number of reasons for pending jobs, other than a lack of machines, that the demand
+/// summary lists.
+const NAMED: usize = 3;
+
+/// What the leader has learned about the pools of one scheduler, by pool name.
+#[derive(Default)]
+pub(super) struct PoolMemories {
+    /// Each pool's node shapes (resources, labels and taints). From feature level 2 on, each poll
+    /// starts from the shapes in the replicated state.
+    shapes: BTreeMap<String, LearnedShapes>,
+    checks: BTreeMap<String, IdleCheck>,
+}
+
+/// Returns the pools that autoscale on the job demand reported by the scheduler `spec`.
+fn pools<'a>(fleet: &'a FleetState, spec: &NotifierSpec) -> Vec<&'a PoolSpec> {
+    let follows = |pool: &&PoolSpec| {
+        scales_by_demand(pool)
+            && fleet.notifier_of(fleet.pool(&pool.name).map(|pool| &pool.name)) == Some(spec)
+    };
+    fleet.spec().map_or(&[][..], |spec| &spec.pools).iter().filter(follows).collect()
+}
+
+impl PoolMemories {
+    /// Drops what was learned about pools that were changed, retried or removed after the fleet
+    /// event at `index`.
+    pub(super) fn forget_changed(&mut self, fleet: &FleetState, index: u64) {
+        let kinds = [EventKind::PoolChanged, EventKind::PoolRetried, EventKind::PoolRemoved];
+        for event in fleet.events_since(index, usize::MAX) {
+            let pool = event.subject.strip_prefix("pool/");
+            if let Some(pool) =
+                pool.filter(|_| kinds.iter().any(|kind| kind.as_str() == event.kind))
+            {
+                self.shapes.remove(pool);
+                self.checks.remove(pool);
+            }
+        }
+    }
+
+    /// Resets the nodes' idle timers after a failed scheduler poll.
+    pub(super) fn interrupt(&mut self) {
+        self.checks.values_mut().for_each(IdleCheck::interrupt);
+    }
+
+    /// Returns how many machines the jobs need in each pool of the scheduler `spec`.
+    pub(super) fn assess(
+        &mut self,
+        fleet: &FleetState,
+        spec: &NotifierSpec,
+        view: &SchedulerView,
+        placement_time: Duration,
+    ) -> BTreeMap<String, PoolDemand> {
+        let pools = pools(fleet, spec);
+        let current: Vec<_> =
+            pools.iter().map(|pool| current_instances(fleet, &pool.name)).collect();
+        for (pool, current) in pools.iter().zip(&current) {
+            let shapes = self.shapes.entry(pool.name.clone()).or_default();
+            if let Some(pool) =
+                fleet.pool(&pool.name).filter(|_| fleet.supports(Feature::PoolDemand))
+            {
+                *shapes = pool.shapes.as_deref().cloned().unwrap_or_default();
+            }
+            view.learn_shapes(fleet, current, shapes);
+        }
+        let (mut works, mut usages) = (Vec::new(), Vec::new());
+        for (pool, current) in pools.iter().zip(&current) {
+            let mut usage = view.usage(fleet, pool);
+            let mut work = PoolWork {
+                partition: partition(fleet, pool),
+                node_labels: pool.workload.iter().flat_map(|one| one.node_labels.clone()).collect(),
+                shapes: self.shapes[&pool.name].by_location.values().collect(),
+                gpus_per_node: gpus_per_node(fleet, pool, current),
+                max_nodes: pool.max_nodes,
+                is_stalled: is_stalled(fleet, pool) || view.doubt(Some(&pool.name)).is_some(),
+                ..PoolWork::default()
+            };
+            let check = self.checks.entry(pool.name.clone()).or_default();
+            let obstructed = check.observe(
+                &work,
+                &usage.idle,
+                &view.snapshot.waiting,
+                placement_time,
+                view.at_ms,
+            );
+            usage.unusable += obstructed;
+            work.present_nodes = usage.present.saturating_sub(obstructed);
+            work.free_nodes =
+                pool.max_nodes.saturating_sub(usage.busy + usage.held + usage.unusable);
+            work.unplaceable = check.unplaceable();
+            works.push(work);
+            usages.push(usage);
+        }
+        let found = demands(&view.snapshot, &works).into_iter().zip(usages).zip(current);
+        let found = found.map(|((waiting, usage), current)| {
+            let nodes = Some(nodes(&waiting, &usage, !current.is_empty()));
+            let mut summary = summary(view.name, &waiting, &usage);
+            summary.extend(view.snapshot.warning.iter().map(|warning| format!(" ({warning})")));
+            PoolDemand { nodes, summary, not_counted: waiting.not_counted, since_ms: 0 }
+        });
+        let unless_in_doubt = |(pool, demand): (&&PoolSpec, PoolDemand)| {
+            let unknown = |summary| PoolDemand { summary, ..PoolDemand::default() };
+            (pool.name.clone(), view.doubt(Some(&pool.name)).map_or(demand, unknown))
+        };
+        pools.iter().zip(found).map(unless_in_doubt).collect()
+    }
+
+    /// Returns the proposals that record changes in the pools' demand and node shapes. `polled` is
+    /// the result of the scheduler poll, or its error.
+    pub(super) fn records(
+        &self,
+        fleet: &FleetState,
+        spec: &NotifierSpec,
+        polled: Result<&SchedulerView, &str>,
+    ) -> Vec<Kind> {
+        let record = |spec: &PoolSpec| {
+            let pool = fleet.pool(&spec.name).filter(|_| fleet.supports(Feature::PoolDemand))?;
+            let demand = match polled {
+                Ok(view) => view.demands.get(&spec.name)?.clone(),
+                Err(why) => PoolDemand { summary: why.to_owned(), ..PoolDemand::default() },
+            };
+            let known =
+                pool.demand.as_deref().map(|known| PoolDemand { since_ms: 0, ..known.clone() });
+            let demand = Some(demand).filter(|demand| known.as_ref() != Some(demand));
+            let shapes = self.shapes.get(&spec.name).filter(|shapes| {
+                polled.is_ok()
+                    && !shapes.by_location.is_empty()
+                    && pool.shapes.as_deref() != Some(shapes)
+            });
+            (demand.is_some() || shapes.is_some()).then(|| {
+                let (pool, pool_revision) = (spec.name.clone(), pool.revision.0);
+                Kind::RecordPoolDemand(RecordPoolDemand {
+                    pool,
+                    pool_revision,
+                    demand,
+                    shapes: shapes.cloned(),
+                })
+            })
+        };
+        pools(fleet, spec).into_iter().filter_map(record).collect()
+    }
+}
+
+/// Returns whether a pool cannot launch the machines that it needs.
+fn is_stalled(fleet: &FleetState, spec: &PoolSpec) -> bool {
+    fleet.pool(&spec.name).is_some_and(|pool| {
+        let is_short = fleet.pool_counts(&spec.name).size() < pool.target;
+        pool.paused || (is_short && !pool.held_reason.is_empty())
+    })
+}
+
+/// Returns how many machines a pool needs. `has_current` is whether the pool already has a machine
+/// from which it can learn the resources, labels and taints of its nodes.
+fn nodes(waiting: &Demand, usage: &Usage<'_>, has_current: bool) -> u32 {
+    let trial = u32::from(waiting.unknown_fit > 0);
+    let for_jobs = waiting.nodes.max(if has_current { 0 } else { trial });
+    // While jobs are waiting, the pool needs one extra machine for each that cannot run jobs.
+    let unusable = if for_jobs > 0 { usage.unusable } else { 0 };
+    (usage.busy + usage.held + unusable).saturating_add(for_jobs.max(usage.protected)).max(trial)
+}
+
+fn summary(scheduler: &str, waiting: &Demand, usage: &Usage<'_>) -> String {
+    let nodes =
+        |count: u32| if count == 1 { "1 node".to_owned() } else { format!("{count} nodes") };
+    let mut summary = format!("{scheduler}: {} busy", nodes(usage.busy));
+    for (count, state) in [
+        (usage.held + usage.unusable, "unavailable"),
+        (usage.joining, "not joined"),
+        (usage.protected, "idle but protected from scale-down"),
+    ] {
+        if count > 0 {
+            summary += &format!(", {count} {state}");
+        }
+    }
+    summary += &match (waiting.jobs, waiting.unknown_fit) {
+        (0, 0) => ", no jobs are waiting for machines".to_owned(),
+        (0, _) => String::new(),
+        (1, _) => format!(", 1 job is waiting for {}", nodes(waiting.nodes)),
+        (jobs, _) => format!(", {jobs} jobs are waiting for {}", nodes(waiting.nodes)),
+    };
+    summary += &match waiting.unknown_fit {
+        0 => String::new(),
+        1 => ", 1 job may fit this pool (unknown until its first node is ready)".to_owned(),
+        jobs => format!(", {jobs} jobs may fit this pool (unknown until its first node is ready)"),
+    };
+    let mut others = Vec::from_iter(&waiting.others);
+    others.sort_by_key(|(_, count)| Reverse(**count));
+    let others = others.into_iter().take(NAMED);
+    let others: Vec<String> = others.map(|(why, count)| format!("{count} for {why}")).collect();
+    if !others.is_empty() {
+        summary += &format!(" (jobs waiting for other reasons: {})", others.join(", "));
+    }
+    // Report jobs that match no pool, or a wrong partition or label would look like an empty queue.
+    if let Some(unserved) = waiting.unserved.as_ref().filter(|_| waiting.jobs == 0) {
+        summary += &format!(" (no matching pool: {unserved})");
+    }
+    summary
+}

@@ -1,0 +1,170 @@
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use navarch_fleet::{FleetState, Node, SchedulingState};
+use navarch_proto::fleet::NotifierSpec;
+use navarch_scheduler::{SchedulerNode, Snapshot};
+
+use super::view::SchedulerView;
+
+/// The result of matching a scheduler node to the fleet.
+enum Match<'a> {
+    Node(&'a Node),
+    /// The node's machine belonged to the fleet and has been terminated.
+    Gone,
+    Unknown,
+}
+
+/// Matches the nodes in a scheduler snapshot to fleet nodes, first by machine ID and then by
+/// unambiguous host name or address.
+///
+/// A machine that reuses an address can take over the earlier machine's Kubernetes Node, which keeps
+/// the earlier ID. Source: aws/karpenter-provider-aws#2734.
+pub(super) fn view(
+    fleet: &FleetState,
+    spec: &NotifierSpec,
+    name: &'static str,
+    mut snapshot: Snapshot,
+    cordoned_before: &BTreeSet<String>,
+) -> SchedulerView {
+    let mut view = SchedulerView { name, ..SchedulerView::default() };
+    let (mut matches, mut unknown) = (Vec::new(), Vec::new());
+    for (index, seen) in snapshot.nodes.iter().enumerate().filter(|(_, seen)| seen.is_there) {
+        match by_id(fleet, spec, seen) {
+            Match::Node(node) => matches.push((node.id.as_str().to_owned(), index)),
+            Match::Gone => view.gone.push(index),
+            Match::Unknown => unknown.push(index),
+        }
+    }
+    keep_best(matches, &mut view.indexes, &mut snapshot.nodes, cordoned_before);
+    let hosts = hosts(fleet, spec, &view);
+    let by_host = |seen: &SchedulerNode| {
+        let mut names = seen.hosts.iter().chain([&seen.name]);
+        names.find_map(|name| hosts.get(&host_name(name))?.as_deref())
+    };
+    unknown.extend(view.gone.iter().filter(|index| snapshot.nodes[**index].is_responding));
+    let named = |index: usize| Some((by_host(&snapshot.nodes[index])?.to_owned(), index));
+    let matches = unknown.into_iter().filter_map(named).collect();
+    keep_best(matches, &mut view.indexes, &mut snapshot.nodes, cordoned_before);
+    let known: BTreeSet<usize> = view.indexes.values().copied().collect();
+    view.gone.retain(|index| !known.contains(index));
+    let nodes = snapshot.nodes.iter_mut().enumerate();
+    for (index, seen) in nodes.filter(|(_, seen)| seen.is_there && !seen.work.is_empty()) {
+        // If a new machine has reused this scheduler node's address, the jobs may be on either
+        // machine until the old one is known to be gone.
+        let is_contested =
+            seen.is_responding && by_host(seen).is_some_and(|id| !view.indexes.contains_key(id));
+        if is_contested || !known.contains(&index) {
+            seen.joined_ms.take_if(|_| is_contested);
+            view.unmatched_busy.push(index);
+        }
+    }
+    note_unknown_pools(fleet, spec, &mut view);
+    view.snapshot = snapshot;
+    view
+}
+
+/// Detects that all joined nodes (at least two) of a pool or the fleet are missing from the
+/// scheduler. That suggests a wrong cluster or lost scheduler state, so the nodes may still be
+/// running jobs.
+fn note_unknown_pools(fleet: &FleetState, spec: &NotifierSpec, view: &mut SchedulerView) {
+    let has_joined = |node: &&Arc<Node>| {
+        fleet.instance_of(node).is_some_and(|instance| instance.is_live())
+            && fleet.join_timeout_ms(node).is_some()
+            && fleet.not_ready(node).is_none_or(|one| !one.is_joining)
+    };
+    // A scheduler may drop dead machines from its node list, so unlisted nodes suggest wrong
+    // `notifier` settings only if at least one of them is alive.
+    let is_suspicious =
+        |missing: &[&Arc<Node>]| missing.len() > 1 && missing.iter().any(|node| !node.is_lost());
+    let mut all_missing = Vec::new();
+    for pool in fleet.pools().filter(|pool| fleet.notifier_of(Some(&pool.name)) == Some(spec)) {
+        let nodes = || fleet.nodes_in_pool(pool.name.as_str());
+        if !nodes().any(|node| view.indexes.contains_key(node.id.as_str())) {
+            let missing: Vec<_> = nodes().filter(has_joined).collect();
+            view.unknown_pools.extend(is_suspicious(&missing).then(|| pool.name.to_string()));
+            all_missing.extend(missing);
+        }
+    }
+    view.knows_no_node = view.indexes.is_empty() && is_suspicious(&all_missing);
+}
+
+/// Picks one scheduler node per fleet node, preferring responding and then busy nodes. A renamed
+/// machine leaves a stale scheduler node behind, which would make the machine look idle and broken.
+fn keep_best(
+    matches: Vec<(String, usize)>,
+    indexes: &mut BTreeMap<String, usize>,
+    nodes: &mut [SchedulerNode],
+    cordoned_before: &BTreeSet<String>,
+) {
+    let rank = |seen: &SchedulerNode| (seen.is_responding, !seen.work.is_empty());
+    for (id, mut other) in matches {
+        let best = indexes.entry(id).or_insert(other);
+        if rank(&nodes[other]) > rank(&nodes[*best]) {
+            std::mem::swap(best, &mut other);
+        }
+        // A machine can have both a stale and a current node in the scheduler. If Navarch cordoned
+        // only the stale node, the current node must not be mistaken for one that an operator
+        // uncordoned.
+        nodes[*best].was_never_cordoned |= other != *best
+            && nodes[other].cordoned_by_us.is_some()
+            && !cordoned_before.contains(&nodes[*best].name);
+    }
+}
+
+fn by_id<'a>(fleet: &'a FleetState, spec: &NotifierSpec, seen: &SchedulerNode) -> Match<'a> {
+    let mut is_gone = false;
+    for id in seen.machine_ids.iter().filter(|id| !id.is_empty()) {
+        let instance = fleet.find_instance(id);
+        let on_it = instance.and_then(|one| fleet.node_of_instance(one.id.as_str()));
+        if let Some(node) = on_it.or_else(|| fleet.node(id)).filter(|node| is_live(node)) {
+            if fleet.notifier_of(node.pool.as_ref()) == Some(spec) {
+                return Match::Node(node);
+            }
+        } else if let Some(instance) = instance.filter(|one| one.is_finished()) {
+            // An abandoned launch request may still produce a machine, so a node that responds to
+            // the scheduler is not treated as gone if its launch was never confirmed.
+            is_gone |= instance.provider_ref.is_some() || !seen.is_responding;
+        }
+    }
+    if is_gone { Match::Gone } else { Match::Unknown }
+}
+
+fn is_live(node: &Node) -> bool {
+    node.administrative != SchedulingState::Terminated
+}
+
+/// Maps the host names and addresses of unmatched fleet nodes to their node IDs. A name that
+/// several nodes share maps to `None`.
+fn hosts(
+    fleet: &FleetState,
+    spec: &NotifierSpec,
+    view: &SchedulerView,
+) -> BTreeMap<String, Option<String>> {
+    let mut hosts: BTreeMap<String, Option<String>> = BTreeMap::new();
+    let open = fleet.nodes().filter(|node| {
+        is_live(node)
+            && !view.indexes.contains_key(node.id.as_str())
+            && fleet.notifier_of(node.pool.as_ref()) == Some(spec)
+    });
+    for node in open {
+        let metadata = node.inventory().metadata.unwrap_or_default();
+        let mut names = [metadata.hostname, metadata.internal_ip].map(|name| host_name(&name));
+        names.sort();
+        for name in names.into_iter().filter(|name| !name.is_empty()) {
+            let one = Some(node.id.as_str().to_owned());
+            hosts.entry(name).and_modify(|known| *known = None).or_insert(one);
+        }
+    }
+    hosts
+}
+
+/// Normalizes a host name by removing its domain, because host names are not always reported with a
+/// domain. An IP address is kept whole.
+fn host_name(name: &str) -> String {
+    let is_address = name.parse::<std::net::IpAddr>().is_ok();
+    let short = if is_address { name } else { name.split('.').next().unwrap_or(name) };
+    short.to_ascii_lowercase()
+}

@@ -1,0 +1,55 @@
+//! Integration with the workload schedulers Slurm and Kubernetes.
+//!
+//! An unreachable scheduler is never treated as idle. Callers get the error and terminate nothing.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `schedulers` | `Schedulers`: each scheduler's latest poll result, shared by all controllers |
+//! | `matching` | matches scheduler nodes to fleet nodes |
+//! | `occupation` | whether a machine is idle, busy or cordoned by an operator |
+//! | `lost_nodes` | `Protection`: why a machine without an agent must not be disrupted |
+//! | `testimony` | a scheduler's answer to whether a node has work |
+//! | `node_steps` | plans one node's cordon, uncordon or drain completion |
+//! | `evictions` | which jobs are signaled or evicted, and when |
+//! | `job_notices` | records what happens to jobs, and notifies their owners |
+//! | `scheduler_nodes` | the controller that polls each scheduler |
+//! | `pass` | one poll: syncs cordons and drains, and removes terminated nodes |
+//! | `readiness` | failed launches and faults of nodes that the scheduler cannot use |
+//! | `capacity` | what a pool's machines can run, and how they are used |
+//! | `health_conditions` | publishes node health to the scheduler |
+//! | `demand` | the number of machines that a pool's work needs |
+//! | `view` | `SchedulerView`: the result of one poll |
+//! | `node_labels` | the controller for topology labels |
+//! | `job_results` | the controller for finished jobs |
+
+mod capacity;
+mod demand;
+mod evictions;
+mod health_conditions;
+mod job_notices;
+pub(crate) mod job_results;
+pub(crate) mod lost_nodes;
+mod matching;
+pub(crate) mod node_labels;
+mod node_steps;
+pub(crate) mod occupation;
+mod pass;
+mod readiness;
+pub(crate) mod scheduler_nodes;
+pub(crate) mod schedulers;
+mod testimony;
+pub(crate) mod view;
+pub(crate) mod workload;
+
+#[cfg(test)]
+mod evictions_test;
+#[cfg(test)]
+mod job_results_test;
+#[cfg(test)]
+mod lost_nodes_test;
+#[cfg(test)]
+mod matching_test;
+#[cfg(test)]
+mod readiness_test;
+#[cfg(test)]
+mod scheduling_test;

@@ -1,0 +1,126 @@
+use navarch_fleet::{Feature, FleetState, LogTime, Node, Observed, Permission, SchedulingState};
+use navarch_proto::fleet::{SchedulerNodeRecord, UncordonNode, proposal::Kind};
+use navarch_scheduler::SchedulerNode;
+
+use super::{occupation::describe_work, testimony::is_acted_on};
+use crate::operation::drain::drains::{accept, conclude};
+
+/// A request to the scheduler about one node.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Call {
+    Hold(String),
+    /// Updates the reason of a cordon that Navarch has already set.
+    UpdateReason(String),
+    Release,
+    /// Evicts the work that restarts elsewhere or, with a permission, all work.
+    Evict(Option<Permission>),
+}
+
+/// The actions that bring one fleet node and its scheduler node in sync.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(super) struct NodePlan {
+    pub(super) call: Option<Call>,
+    /// The proposal to submit if the scheduler call succeeds or none is needed.
+    pub(super) step: Option<Kind>,
+    /// The scheduler status to record for the node.
+    pub(super) record: SchedulerNodeRecord,
+}
+
+/// What is known about a draining node's work.
+pub(super) struct Draining {
+    pub(super) observed: Observed,
+    /// Set if a deadline has passed.
+    pub(super) overdue: Option<Permission>,
+    pub(super) now: LogTime,
+}
+
+/// Compares a fleet node with its scheduler node. A cordon that was set outside Navarch is recorded
+/// but never changed.
+pub(super) fn plan(
+    fleet: &FleetState,
+    node: &Node,
+    seen: &SchedulerNode,
+    scheduler: &str,
+    draining: Option<Draining>,
+) -> NodePlan {
+    let (ours, others) = (seen.cordoned_by_us.is_some(), seen.cordoned_by_others.as_deref());
+    let is_held = ours || others.is_some();
+    let is_out = match node.administrative {
+        SchedulingState::Cordoned | SchedulingState::Draining(_) => true,
+        // An unhealthy node is cordoned immediately, because its drain may wait for a replacement
+        // or the disruption budget and new jobs would fail meanwhile.
+        SchedulingState::Active => node.health.latched,
+        SchedulingState::Terminated => false,
+    };
+    let drain = node.administrative.unfinished_drain();
+    let waits_for = match &draining {
+        Some(one) if drain.is_some() && is_held => one.observed.occupancy.work(),
+        _ if drain.is_some() || node.is_lost() => describe_work(&seen.work),
+        _ => String::new(),
+    };
+    let manual = others.filter(|_| !seen.is_cordoned_automatically).or(seen.maintenance.as_deref());
+    let record = SchedulerNodeRecord {
+        node_id: node.id.as_str().to_owned(),
+        cordoned_by_us: ours && is_out,
+        cordoned_by_others: manual.or(others).unwrap_or_default().to_owned(),
+        waits_for,
+        is_automatic: fleet.supports(Feature::SchedulerReadiness)
+            && seen.is_cordoned_automatically
+            && manual.is_none(),
+        not_ready: None,
+    };
+    let was_cordoned = !seen.was_never_cordoned
+        && node.scheduler.as_ref().is_some_and(|record| record.cordoned_by_us);
+    let has_old_reason =
+        seen.cordoned_by_us.as_deref().is_some_and(|reason| reason != node.reason());
+    let (call, step) = match (is_out, is_held) {
+        (true, false) if was_cordoned && node.spare_since.is_none() => {
+            (None, Some(resumed(fleet, node, scheduler)))
+        }
+        (true, false) => (Some(Call::Hold(node.reason().to_owned())), None),
+        // A lost node is restarted or replaced once it is idle, so it is cordoned in the scheduler
+        // to keep new jobs away. If an operator resumes it there, it is cordoned again.
+        (false, _) if is_acted_on(fleet, node) => {
+            ((!is_held).then(|| Call::Hold(node.reason().to_owned())), None)
+        }
+        (false, _) if ours => ((!may_be_next_spare(fleet, node)).then_some(Call::Release), None),
+        (false, _) => (None, None),
+        (true, true) if has_old_reason && drain.is_none_or(|drain| !drain.accepted) => {
+            (Some(Call::UpdateReason(node.reason().to_owned())), drain.map(|_| accept(node)))
+        }
+        (true, true) => draining.map_or((None, None), |one| drain_step(fleet, node, seen, one)),
+    };
+    NodePlan { call, step, record }
+}
+
+/// Plans the next drain step for a node that is already cordoned in the scheduler, so the snapshot
+/// includes all of its work.
+fn drain_step(
+    fleet: &FleetState,
+    node: &Node,
+    seen: &SchedulerNode,
+    Draining { observed, overdue, now }: Draining,
+) -> (Option<Call>, Option<Kind>) {
+    let unfinished = node.administrative.unfinished_drain();
+    let step = conclude(fleet, node, &observed, "no work is left on the node", now)
+        .or_else(|| unfinished.filter(|drain| !drain.accepted).map(|_| accept(node)));
+    ((unfinished.is_some() || !seen.work.is_empty()).then_some(Call::Evict(overdue)), step)
+}
+
+/// Builds the proposal for a node that an operator resumed in the scheduler. Like `navarch
+/// uncordon`, it ends the drain and clears the node's unhealthy status.
+fn resumed(fleet: &FleetState, node: &Node, scheduler: &str) -> Kind {
+    let other = if fleet.restored_ms() > 0 { " or the pre-restore replica group" } else { "" };
+    Kind::UncordonNode(UncordonNode {
+        node_id: node.id.as_str().to_owned(),
+        reason: format!("an operator{other} resumed the node in {scheduler}"),
+        ..UncordonNode::default()
+    })
+}
+
+/// Returns whether `node` may become a spare when its join is recorded. A job could start on it if
+/// it were uncordoned before that.
+fn may_be_next_spare(fleet: &FleetState, node: &Node) -> bool {
+    let spec = node.pool.as_ref().and_then(|name| fleet.pool_spec(name.as_str()));
+    spec.is_some_and(|spec| spec.spares > 0) && node.unusable().is_some_and(|one| one.is_joining)
+}

@@ -1,0 +1,384 @@
+//! Polls one workload scheduler, and then syncs the fleet's cordons and drains with it.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
+
+use futures::{StreamExt as _, stream};
+use navarch_fleet::{
+    Feature, FleetState, LogTime, Node, Occupancy, SchedulerStatus, SchedulingState,
+};
+use navarch_host::Instant;
+use navarch_proto::fleet::{
+    NotifierSpec, RecordSchedulerNodes, SchedulerNodeRecord, proposal::Kind,
+};
+use navarch_scheduler::{Ending, Eviction, Scheduler, SchedulerError, SchedulerNode, Snapshot};
+use navarch_store::leader::{LeaderSession, Report};
+
+use super::{
+    demand::PoolMemories,
+    evictions::{Evicted, Orders, Planner},
+    health_conditions::HealthConditions,
+    job_notices::JobNotices,
+    matching,
+    node_steps::{Call, Draining, NodePlan, plan},
+    readiness::{Joined, Observed},
+    schedulers::Schedulers,
+    view::SchedulerView,
+};
+use crate::{
+    notify::notifiers::schedulers,
+    operation::drain::drains::{accept, conclude},
+};
+
+/// The interval between attempts to create a scheduler's client.
+const RETRY_INTERVAL: Duration = Duration::from_secs(4);
+/// Maximum number of concurrent calls to one scheduler.
+pub(super) const CALLS: usize = 16;
+/// How long a draining node must be unknown to its scheduler to count as drained. The node may be
+/// about to join, or a listing may be incomplete.
+const UNKNOWN_FOR: Duration = Duration::from_secs(30);
+/// Maximum number of node records per proposal.
+const RECORDS: usize = 1_000;
+
+/// The state that is carried from one poll of a scheduler to the next.
+#[derive(Default)]
+pub(super) struct Memory {
+    /// Since when each draining node has been unknown to the scheduler.
+    unknown: BTreeMap<String, Instant>,
+    /// Since when each lost node has not responded to the scheduler, by node ID.
+    unresponsive_since_ms: BTreeMap<String, u64>,
+    /// The names of the scheduler nodes that had Navarch's cordon in the last poll.
+    cordoned: BTreeSet<String>,
+    /// What the scheduler was asked to evict, by node ID.
+    evicted: BTreeMap<String, Evicted>,
+    notices: JobNotices,
+    health: HealthConditions,
+    /// The index of the latest fleet event at the time of the last poll.
+    pub(super) event_index: u64,
+    pub(super) poll_interval: Duration,
+    not_ready: Observed,
+    joined: Joined,
+    pools: PoolMemories,
+}
+
+pub(super) struct Pass {
+    pub(super) leader: LeaderSession,
+    pub(super) spec: NotifierSpec,
+    pub(super) scheduler: Result<Arc<dyn Scheduler>, SchedulerError>,
+    pub(super) schedulers: Schedulers,
+    pub(super) memory: Memory,
+}
+
+impl Pass {
+    pub(super) async fn run(mut self) -> (Report, Memory) {
+        let mut report = Report::default();
+        let at_ms = self.leader.now_ms();
+        let polled = self.poll().await;
+        let fleet = self.leader.view().fleet;
+        self.memory.pools.forget_changed(&fleet, self.memory.event_index);
+        self.memory.event_index = fleet.last_event_index();
+        self.memory.poll_interval =
+            self.scheduler.as_ref().map_or(RETRY_INTERVAL, |one| one.poll_interval());
+        let view =
+            polled.map(|(scheduler, snapshot)| self.assess(&fleet, &*scheduler, snapshot, at_ms));
+        if let Err(why) = &view {
+            report.fail(why.clone());
+            self.memory.not_ready.clear();
+            self.memory.pools.interrupt();
+        }
+        self.schedulers.record_poll(
+            &self.spec,
+            &schedulers(&fleet),
+            self.leader.now_ms(),
+            view.clone(),
+        );
+        let polled = view.as_deref().map_err(String::as_str);
+        let demands = self.memory.pools.records(&fleet, &self.spec, polled);
+        // Updates of the pools' job demand are not counted in `report.steps`, because a nonzero
+        // count makes the controller poll the scheduler again early.
+        let _ = self.leader.apply_steps(demands, &mut report).await;
+        report.steps = 0;
+        if let (Ok(view), Ok(scheduler)) = (view, self.scheduler.clone()) {
+            self.follow(&fleet, &view, &*scheduler, &mut report).await;
+        }
+        (report, self.memory)
+    }
+
+    async fn poll(&self) -> Result<(Arc<dyn Scheduler>, Snapshot), String> {
+        let scheduler = self.scheduler.clone();
+        let scheduler = scheduler.map_err(|error| format!("{}: {error}", self.spec.r#type))?;
+        let snapshot = scheduler.snapshot().await;
+        let snapshot = snapshot.map_err(|error| format!("{}: {error}", scheduler.name()))?;
+        Ok((scheduler, snapshot))
+    }
+
+    /// Matches a scheduler snapshot, requested at `at_ms`, to the fleet's nodes and evaluates it.
+    fn assess(
+        &mut self,
+        fleet: &FleetState,
+        scheduler: &dyn Scheduler,
+        snapshot: Snapshot,
+        at_ms: u64,
+    ) -> Arc<SchedulerView> {
+        let view =
+            matching::view(fleet, &self.spec, scheduler.name(), snapshot, &self.memory.cordoned);
+        let cordoned = view.snapshot.nodes.iter().filter(|seen| seen.cordoned_by_us.is_some());
+        self.memory.cordoned = cordoned.map(|seen| seen.name.clone()).collect();
+        let mut view = SchedulerView { at_ms, evicted: self.memory.evicted.clone(), ..view };
+        view.note_unresponsive(fleet, &self.memory.unresponsive_since_ms);
+        self.memory.unresponsive_since_ms.clone_from(&view.unresponsive_since_ms);
+        view.note_joined(fleet, &self.memory.joined);
+        self.memory.joined.clone_from(&view.joined);
+        view.assess_readiness(fleet, &self.spec, &mut self.memory.not_ready);
+        view.demands =
+            self.memory.pools.assess(fleet, &self.spec, &view, scheduler.placement_time());
+        let view = Arc::new(view);
+        self.memory.notices.compare(&view);
+        view
+    }
+
+    /// Plans each listed node. What happens to a job is recorded before it happens.
+    async fn plan<'a>(
+        &mut self,
+        fleet: &FleetState,
+        view: &'a SchedulerView,
+        scheduler: &dyn Scheduler,
+        report: &mut Report,
+    ) -> Vec<Task<'a>> {
+        let (now, ends_single_jobs) =
+            (LogTime::from_ms(self.leader.now_ms()), scheduler.ends_single_jobs());
+        let mut planner = Planner { fleet, gate: fleet.gate(now), now, ends_single_jobs };
+        let (mut before, mut tasks, mut notices) =
+            (std::mem::take(&mut self.memory.evicted), Vec::new(), Vec::new());
+        for id in view.indexes.keys() {
+            let (Some(node), Some(seen)) = (fleet.node(id), view.node(id)) else { continue };
+            let evicted = before.remove(id).unwrap_or_default();
+            let orders = planner.orders(node, seen, &evicted);
+            notices.extend(self.memory.notices.of_node(node, seen, &orders, now));
+            let draining = matches!(node.administrative, SchedulingState::Draining(_)).then(|| {
+                let observed = self.schedulers.observe(fleet, node, now);
+                Draining { observed, overdue: orders.overdue.clone(), now }
+            });
+            let evicted = if orders.has_deadline { evicted } else { Evicted::default() };
+            tasks.push(Task {
+                seen,
+                plan: plan(fleet, node, seen, view.name, draining),
+                orders,
+                evicted,
+            });
+        }
+        self.memory.notices.send(&self.leader, scheduler, notices, report).await;
+        tasks
+    }
+
+    async fn follow(
+        &mut self,
+        fleet: &FleetState,
+        view: &SchedulerView,
+        scheduler: &dyn Scheduler,
+        report: &mut Report,
+    ) {
+        if let Some(why) = view.doubt(view.unknown_pools.first().map(String::as_str)) {
+            report.fail(why);
+        }
+        let tasks = self.plan(fleet, view, scheduler, report).await;
+        let calls: Vec<_> =
+            tasks.into_iter().map(|task| task.run(&self.leader, scheduler)).collect();
+        let carried: Vec<_> = stream::iter(calls).buffer_unordered(CALLS).collect().await;
+        let (mut steps, mut node_records) = (Vec::new(), Vec::new());
+        for (Task { seen: SchedulerNode { name, .. }, plan, orders, evicted }, refused) in carried {
+            if orders.has_deadline || evicted.refusal.is_some() {
+                self.memory.evicted.insert(plan.record.node_id.clone(), evicted);
+            }
+            let NodePlan { call, step, mut record } = plan;
+            match refused {
+                None => {
+                    report.steps += u32::from(matches!(call, Some(Call::Hold(_) | Call::Release)));
+                    steps.extend(step);
+                }
+                Some(why) => {
+                    report.fail(format!("{} node {name}: {why}", view.name));
+                    // A blocked eviction only delays the end of the drain, so the drain is still
+                    // recorded as accepted by the scheduler.
+                    let begun = fleet.node(&record.node_id).filter(|node| matches!(node.administrative, SchedulingState::Draining(drain) if !drain.accepted));
+                    steps.extend(
+                        begun
+                            .filter(|_| matches!(call, Some(Call::Evict(_))))
+                            .map(|node| accept(node)),
+                    );
+                    if record.waits_for.is_empty() {
+                        record.waits_for = match call {
+                            Some(Call::Evict(_)) => format!("an eviction ({why})"),
+                            _ => why.to_string(),
+                        };
+                    }
+                }
+            }
+            node_records.push(record);
+        }
+        steps.extend(self.unknown_to(fleet, view, &mut node_records));
+        for record in &mut node_records {
+            record.not_ready = view.not_ready.get(&record.node_id).cloned();
+        }
+        steps.extend(joins(fleet, &view.joined));
+        steps.extend(records(fleet, node_records));
+        let _ = self.leader.apply_steps(steps, report).await;
+        self.forget(view, scheduler, report).await;
+        if self.leader.check_lease().is_ok() {
+            self.memory.health.update(fleet, view, scheduler, report).await;
+        }
+    }
+
+    /// Finishes the drains of nodes that the scheduler does not list, and records the scheduler
+    /// status of each such node that has one.
+    fn unknown_to(
+        &mut self,
+        fleet: &FleetState,
+        view: &SchedulerView,
+        node_records: &mut Vec<SchedulerNodeRecord>,
+    ) -> Vec<Kind> {
+        let now = self.leader.store().clock().now();
+        let log_now = LogTime::from_ms(self.leader.now_ms());
+        let is_unknown = |node: &&Arc<Node>| {
+            !view.indexes.contains_key(node.id.as_str())
+                && fleet.notifier_of(node.pool.as_ref()) == Some(&self.spec)
+        };
+        let mut before = std::mem::take(&mut self.memory.unknown);
+        let mut steps = Vec::new();
+        for node in fleet.inactive_nodes().filter(is_unknown) {
+            let SchedulingState::Draining(drain) = node.administrative else { continue };
+            let id = node.id.as_str();
+            let since = before.remove(id).unwrap_or(now);
+            self.memory.unknown.insert(id.to_owned(), since);
+            let seen = self.schedulers.observe(fleet, node, log_now);
+            if !drain.drained && seen.occupancy != Occupancy::Free {
+                let (node_id, waits_for) = (id.to_owned(), seen.occupancy.work());
+                node_records.push(SchedulerNodeRecord { node_id, waits_for, ..Default::default() });
+            }
+            if drain.drained || now.since(since) >= UNKNOWN_FOR {
+                let why = format!("{} has no such node", view.name);
+                steps.extend(conclude(fleet, node, &seen, &why, log_now));
+            }
+        }
+        let recorded: BTreeSet<String> =
+            node_records.iter().map(|record| record.node_id.clone()).collect();
+        let has_status = |node: &&Arc<Node>| {
+            node.scheduler.is_some() || view.not_ready.contains_key(node.id.as_str())
+        };
+        let stale = fleet.nodes().filter(has_status).filter(is_unknown);
+        let stale = stale.filter(|node| !recorded.contains(node.id.as_str()));
+        node_records.extend(stale.map(|node| SchedulerNodeRecord {
+            node_id: node.id.as_str().to_owned(),
+            ..SchedulerNodeRecord::default()
+        }));
+        steps
+    }
+
+    /// Removes dynamic nodes whose machine is gone from the scheduler, which would otherwise keep
+    /// waiting for them.
+    async fn forget(&self, view: &SchedulerView, scheduler: &dyn Scheduler, report: &mut Report) {
+        let gone = view.gone.iter().filter_map(|index| view.snapshot.nodes.get(*index));
+        for seen in gone.filter(|seen| seen.is_dynamic) {
+            let removed = match self.leader.check_lease() {
+                Ok(()) => scheduler.remove(&seen.name).await,
+                Err(doubt) => Err(SchedulerError::Failed(doubt.to_string())),
+            };
+            match removed {
+                Ok(()) => report.steps += 1,
+                Err(why) => {
+                    let (name, node) = (view.name, &seen.name);
+                    report.fail(format!(
+                        "cannot remove {name} node {node}, whose machine is gone: {why}"
+                    ));
+                }
+            }
+        }
+    }
+}
+
+/// The scheduler calls for one node.
+struct Task<'a> {
+    seen: &'a SchedulerNode,
+    plan: NodePlan,
+    orders: Orders,
+    evicted: Evicted,
+}
+
+impl Task<'_> {
+    /// Makes the calls, and returns the first error.
+    async fn run(
+        mut self,
+        leader: &LeaderSession,
+        scheduler: &dyn Scheduler,
+    ) -> (Self, Option<SchedulerError>) {
+        let (node, mut refused) = (&self.seen.name, None);
+        for (job, ending, _) in &self.orders.endings {
+            let ended = match leader.check_lease() {
+                Ok(()) => scheduler.end(node, job, *ending).await,
+                Err(doubt) => Err(SchedulerError::Failed(doubt.to_string())),
+            };
+            match ended {
+                Ok(()) => self.evicted.record(job, *ending, leader.now_ms()),
+                Err(why) => refused = refused.or(Some(why)),
+            }
+        }
+        self.evicted.held_all_gpus |= refused.is_none() && self.orders.frees_all_gpus;
+        let called = call_scheduler(leader, scheduler, node, self.plan.call.as_ref()).await;
+        if called.is_ok() && matches!(self.plan.call, Some(Call::Evict(Some(_)))) {
+            for job in
+                self.seen.work.iter().filter(|job| !job.has_returned && job.stops_by_ms.is_none())
+            {
+                self.evicted.record(job, Ending::Overdue, leader.now_ms());
+            }
+        }
+        let refused = refused.or(called.err());
+        self.evicted.refusal = refused.as_ref().map(ToString::to_string);
+        (self, refused)
+    }
+}
+
+async fn call_scheduler(
+    leader: &LeaderSession,
+    scheduler: &dyn Scheduler,
+    node: &str,
+    call: Option<&Call>,
+) -> Result<(), SchedulerError> {
+    let Some(call) = call else { return Ok(()) };
+    leader.check_lease().map_err(|doubt| SchedulerError::Failed(doubt.to_string()))?;
+    match call {
+        Call::Hold(reason) | Call::UpdateReason(reason) => scheduler.hold(node, reason).await,
+        Call::Release => scheduler.release(node).await,
+        Call::Evict(None) => scheduler.evict(node, Eviction::Graceful).await,
+        Call::Evict(Some(_)) => scheduler.evict(node, Eviction::Everything).await,
+    }
+}
+
+/// Returns proposals for the node records that have changed, in batches of up to `RECORDS`.
+fn records(fleet: &FleetState, node_records: Vec<SchedulerNodeRecord>) -> Vec<Kind> {
+    let is_news = |record: &SchedulerNodeRecord| {
+        fleet
+            .node(&record.node_id)
+            .is_some_and(|node| node.scheduler != SchedulerStatus::of_record(record))
+    };
+    let news: Vec<SchedulerNodeRecord> = node_records.into_iter().filter(is_news).collect();
+    let entries = news.chunks(RECORDS);
+    entries
+        .map(|nodes| {
+            Kind::RecordSchedulerNodes(RecordSchedulerNodes {
+                nodes: nodes.to_vec(),
+                joined: Vec::new(),
+            })
+        })
+        .collect()
+}
+
+/// Returns proposals that record which nodes have joined the scheduler, in batches of up to
+/// `RECORDS`. Until the group's feature level can store that, only the leader remembers it.
+fn joins(fleet: &FleetState, joined: &Joined) -> Vec<Kind> {
+    let ids: Vec<_> = joined.iter().filter(|_| fleet.supports(Feature::Serving)).cloned().collect();
+    let record = |ids: &[String]| RecordSchedulerNodes { nodes: Vec::new(), joined: ids.to_vec() };
+    ids.chunks(RECORDS).map(record).map(Kind::RecordSchedulerNodes).collect()
+}

@@ -1,0 +1,142 @@
+use std::sync::{Arc, Mutex, PoisonError};
+
+use navarch_fleet::{
+    Clearance, FleetState, Instance, LogTime, Node, Observed, Permit, PoolName, Step,
+};
+use navarch_notify::is_scheduler;
+use navarch_proto::fleet::NotifierSpec;
+use navarch_provider::ProviderError;
+use navarch_store::{leader::LeaderSession, liveness::Liveness};
+
+use super::{
+    testimony,
+    view::{MAX_AGE_MS, PollResult, SchedulerView},
+};
+
+/// Each scheduler's latest poll result. Not kept across leader sessions, so a new leader polls
+/// before it acts.
+#[derive(Clone)]
+pub(crate) struct Schedulers {
+    polls: Polls,
+    liveness: Arc<Liveness>,
+}
+
+type Polls = Arc<Mutex<Vec<(NotifierSpec, PollResult)>>>;
+
+/// The latest information from a pool's scheduler.
+#[derive(Clone, Debug)]
+pub(crate) enum SchedulerAnswer {
+    /// The pool has no scheduler integration.
+    NoScheduler,
+    /// No poll has finished in this leader session.
+    NotYet,
+    /// The last poll failed or is stale, for the given reason.
+    Silent(String),
+    /// The result of a recent successful poll.
+    Fresh(Arc<SchedulerView>),
+}
+
+impl Default for Schedulers {
+    fn default() -> Self {
+        Self::new(Arc::default())
+    }
+}
+
+impl Schedulers {
+    /// Creates an empty set of poll results, and makes it a witness in `liveness`.
+    pub(crate) fn new(liveness: Arc<Liveness>) -> Self {
+        let polls = Polls::default();
+        let shared = Arc::clone(&polls);
+        liveness.witnesses().set_scheduler(Arc::new(move |fleet, node, now| {
+            let spec = fleet.notifier_of(node.pool.as_ref());
+            let all = shared.lock().unwrap_or_else(PoisonError::into_inner);
+            let poll =
+                all.iter().find(|(known, _)| Some(known) == spec).map(|(_, one)| one.clone());
+            drop(all);
+            testimony::of(fleet, node, poll, now)
+        }));
+        Self { polls, liveness }
+    }
+
+    /// Returns whether a node has work, according to all of its witnesses.
+    pub(crate) fn observe(&self, fleet: &FleetState, node: &Node, now: LogTime) -> Observed {
+        self.liveness.observe(fleet, node, now)
+    }
+
+    /// Repeats the safety checks and the check for work just before a provider call, which may be a
+    /// retry or may have waited for the rate limit.
+    pub(crate) fn permit(
+        &self,
+        leader: &LeaderSession,
+        instance: &Instance,
+        step: Step,
+    ) -> Result<(Permit, Clearance), ProviderError> {
+        let (fleet, now) = (leader.view().fleet, LogTime::from_ms(leader.now_ms()));
+        let permit = fleet.gate(now).check_call(instance, step).map_err(|denial| denial.reason);
+        let clearance =
+            || fleet.clear_call(instance, step, |node| self.observe(&fleet, node, now), now);
+        permit.and_then(|permit| Ok((permit, clearance()?))).map_err(ProviderError::Unreachable)
+    }
+
+    /// Stores a scheduler's poll result, and drops the results of schedulers that are no longer
+    /// configured.
+    pub(super) fn record_poll(
+        &self,
+        spec: &NotifierSpec,
+        named: &[&NotifierSpec],
+        at_ms: u64,
+        what: Result<Arc<SchedulerView>, String>,
+    ) {
+        let mut all = self.polls.lock().unwrap_or_else(PoisonError::into_inner);
+        all.retain(|(known, _)| known != spec && named.contains(&known));
+        all.push((spec.clone(), PollResult { at_ms, what }));
+    }
+
+    /// Returns the latest information from the pool's scheduler.
+    pub(crate) fn of(&self, fleet: &FleetState, pool: &PoolName, now_ms: u64) -> SchedulerAnswer {
+        self.of_any(fleet, Some(pool), now_ms)
+    }
+
+    /// Returns the result of a scheduler's last poll, if it is recent and lists any fleet node.
+    pub(super) fn matched(&self, spec: &NotifierSpec, now_ms: u64) -> Option<Arc<SchedulerView>> {
+        let all = self.polls.lock().unwrap_or_else(PoisonError::into_inner);
+        let (_, poll) = all.iter().find(|(known, _)| known == spec)?;
+        let is_recent = now_ms <= poll.at_ms.saturating_add(MAX_AGE_MS);
+        poll.what.as_ref().ok().filter(|view| is_recent && !view.indexes.is_empty()).cloned()
+    }
+
+    /// Returns whether the node's scheduler reports work on it, or `None` without a recent report.
+    pub(crate) fn is_busy(&self, fleet: &FleetState, node: &Node, now_ms: u64) -> Option<bool> {
+        match self.of_any(fleet, node.pool.as_ref(), now_ms) {
+            SchedulerAnswer::Fresh(view) => Some(view.may_have_work(fleet, node)),
+            _ => None,
+        }
+    }
+
+    /// Returns the latest information from the pool's scheduler, or from the fleet-wide scheduler
+    /// if `pool` is `None`.
+    pub(crate) fn of_any(
+        &self,
+        fleet: &FleetState,
+        pool: Option<&PoolName>,
+        now_ms: u64,
+    ) -> SchedulerAnswer {
+        let Some(spec) = fleet.notifier_of(pool).filter(|spec| is_scheduler(spec)) else {
+            return SchedulerAnswer::NoScheduler;
+        };
+        let all = self.polls.lock().unwrap_or_else(PoisonError::into_inner);
+        let Some((_, poll)) = all.iter().find(|(known, _)| known == spec) else {
+            return SchedulerAnswer::NotYet;
+        };
+        match &poll.what {
+            Err(why) => SchedulerAnswer::Silent(why.clone()),
+            Ok(_) if poll.at_ms.saturating_add(MAX_AGE_MS) < now_ms => {
+                SchedulerAnswer::Silent(format!("{} has not responded recently", spec.r#type))
+            }
+            Ok(view) => match view.doubt(pool.map(PoolName::as_str)) {
+                Some(why) => SchedulerAnswer::Silent(why),
+                None => SchedulerAnswer::Fresh(Arc::clone(view)),
+            },
+        }
+    }
+}

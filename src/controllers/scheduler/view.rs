@@ -1,0 +1,70 @@
+//! The result of one poll of a scheduler.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
+
+use navarch_proto::fleet::{NotReady, PoolDemand};
+use navarch_scheduler::{SchedulerNode, Snapshot};
+
+use super::evictions::Evicted;
+
+/// Age in milliseconds after which a scheduler poll result is stale. A result reaches this age only
+/// if several later polls have failed or hung.
+pub(super) const MAX_AGE_MS: u64 = 30_000;
+
+#[derive(Clone)]
+pub(super) struct PollResult {
+    /// When the scheduler poll ended, in milliseconds.
+    pub(super) at_ms: u64,
+    pub(super) what: Result<Arc<SchedulerView>, String>,
+}
+
+/// A scheduler snapshot with its nodes matched to fleet nodes.
+#[derive(Debug, Default)]
+pub(crate) struct SchedulerView {
+    /// The scheduler's display name.
+    pub(super) name: &'static str,
+    pub(super) snapshot: Snapshot,
+    /// When the poll started, in milliseconds on the replicated clock.
+    pub(crate) at_ms: u64,
+    /// The lost nodes that also do not respond to the scheduler, with the time this leader first
+    /// observed that.
+    pub(super) unresponsive_since_ms: BTreeMap<String, u64>,
+    /// The position of each matched fleet node in the scheduler's node list, by node ID.
+    pub(super) indexes: BTreeMap<String, usize>,
+    /// Positions in the scheduler's node list of nodes whose machine has been terminated.
+    pub(super) gone: Vec<usize>,
+    /// Positions in the scheduler's node list of busy nodes that match no fleet node.
+    pub(super) unmatched_busy: Vec<usize>,
+    /// The pools whose nodes have joined the scheduler, and are all missing from it now.
+    pub(super) unknown_pools: BTreeSet<String>,
+    /// Whether the scheduler lists no fleet node at all, although several had joined it.
+    pub(super) knows_no_node: bool,
+    /// The nodes that the scheduler cannot use, by node ID.
+    pub(super) not_ready: BTreeMap<String, NotReady>,
+    /// The nodes that have joined the scheduler, unless the fleet state records that.
+    pub(super) joined: BTreeSet<String>,
+    /// What Navarch has asked the scheduler to evict, by node ID.
+    pub(super) evicted: BTreeMap<String, Evicted>,
+    /// The job demand of each pool that autoscales on scheduler demand, by pool name.
+    pub(crate) demands: BTreeMap<String, PoolDemand>,
+}
+
+impl SchedulerView {
+    /// Returns an error message if the scheduler no longer lists any node of the pool or of
+    /// the fleet, in which case their jobs are unknown.
+    pub(super) fn doubt(&self, pool: Option<&str>) -> Option<String> {
+        let of = match pool.filter(|pool| self.unknown_pools.contains(*pool)) {
+            Some(pool) => format!("pool {pool}"),
+            None => self.knows_no_node.then(|| "the fleet".to_owned())?,
+        };
+        Some(format!("{} knows no node of {of}; check the `notifier` settings", self.name))
+    }
+
+    /// Returns the scheduler node that matches a fleet node, if there is one.
+    pub(super) fn node(&self, node_id: &str) -> Option<&SchedulerNode> {
+        self.snapshot.nodes.get(*self.indexes.get(node_id)?)
+    }
+}

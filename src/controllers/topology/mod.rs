@@ -1,0 +1,6 @@
+//! Finds out where machines are in the network.
+
+pub(crate) mod locations;
+
+#[cfg(test)]
+mod locations_test;
