@@ -206,6 +206,39 @@ fn man_pages_command_writes_manual_pages_and_fails_on_an_invalid_directory() {
     assert!(text(&output.stderr).contains("/dev/null/x"));
 }
 
+#[test]
+fn help_groups_commands_by_task_with_developer_tools_last_at_any_terminal_width() {
+    for columns in ["20", "80", "200"] {
+        for arguments in [&["--help"][..], &["-h"], &["help"], &[]] {
+            let output = navarch(arguments).env_clear().env("COLUMNS", columns).output().unwrap();
+            let (code, help) =
+                if arguments.is_empty() { (2, output.stderr) } else { (0, output.stdout) };
+            assert_eq!(output.status.code(), Some(code));
+            let help = text(&help);
+            let (heading, last) = help.rsplit_once(" commands:\n").unwrap();
+            assert!(heading.ends_with("\nDeveloper"), "{help}");
+            let (last, options) = last.split_once("\nOptions:\n").unwrap();
+            let entries = last.lines().filter(|line| !line.starts_with("   "));
+            let names: Vec<_> = entries.filter_map(|line| line.split_whitespace().next()).collect();
+            assert_eq!(names, ["sim", "bench", "fake-cloud", "openapi"], "{help}");
+            assert!(options.contains("--server") && !help.contains('\u{1b}'), "{help}");
+        }
+    }
+}
+
+#[test]
+fn deprecated_command_names_are_hidden_from_the_help_and_name_their_replacements() {
+    for (parent, old, new) in
+        [(&[][..], "drift", "versions"), (&["node"][..], "reset", "reset-secret")]
+    {
+        let help = |words: &[&str]| text(&run(&[parent, words, &["-h"]].concat()).stdout);
+        let is_listed = |name| help(&[]).contains(&format!("\n  {name} "));
+        assert!(is_listed(new) && !is_listed(old), "{}", help(&[]));
+        let own = help(&[old]);
+        assert!(own.starts_with("Deprecated") && own.contains(new), "{own}");
+    }
+}
+
 /// Returns whether the process exists and is not a zombie.
 fn is_running(pid: u32) -> bool {
     let status = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();

@@ -44,8 +44,8 @@ def commands(path: list[str], first_names: dict[str, str], description: str = ""
     summary += "".join(f". Alias: `{alias}`" for alias in re.findall(r"\[alias(?:es)?: (.*?)]", description))
     page = f"{'#' * (len(path) + 1)} {name}\n\n{summary}.\n\n" + (own if first == name else f"It has the arguments of `{first}`.\n\n")
     if not path:
-        page = "[Command line](cli.md) explains selectors, output and exit codes. Every command has these flags:\n\n" + flags(text, "Global options")
-    return page + "".join(commands([*path, verb], first_names, about) for verb, about in entries(text, "Commands"))
+        page = "[Command line](cli.md) explains selectors, output and exit codes. Every command has these flags:\n\n" + flags(output("version", "-h"), "Global options")
+    return page + "".join(commands([*path, verb], first_names, about) for verb, about in entries(text, r"Commands|\w.* commands"))
 
 
 def kind(schema: dict[str, Any]) -> str:

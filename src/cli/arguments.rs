@@ -1,50 +1,44 @@
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory as _, Parser, Subcommand};
 
 use super::{
+    access::{
+        login::{self, LoginArguments},
+        token::TokenCommand,
+    },
     agent::AgentArguments,
-    apply::ApplyArguments,
-    audit::AuditArguments,
     bench::BenchCommand,
     breaker::BreakerCommand,
     check::CheckCommand,
     completion::CompletionArguments,
-    config::ConfigCommand,
+    config::{ConfigCommand, apply::ApplyArguments},
     context::ContextCommand,
-    cordon::CordonArguments,
     cost::CostArguments,
     dev::DevArguments,
-    drain::DrainArguments,
-    drift::DriftArguments,
-    events::EventsArguments,
-    explain::ExplainArguments,
+    events::{EventsArguments, audit::AuditArguments},
     failure::Failure,
     fake_cloud::FakeCloudArguments,
-    get::GetArguments,
-    gpu::GpuCommand,
-    init::InitArguments,
+    group::{
+        init::InitArguments, replica::ReplicaCommand, snapshot::SnapshotCommand, tls::TlsCommand,
+    },
+    health::{gpu::GpuCommand, policy::PolicyCommand},
+    help,
     instance::InstanceCommand,
     invocation::Invocation,
-    list::ListArguments,
-    login::{self, LoginArguments},
+    listing,
     man_pages::ManPagesArguments,
-    node::NodeCommand,
-    node_command::CommandSubcommand,
-    operation::OperationCommand,
-    policy::PolicyCommand,
+    node::{
+        NodeCommand, command::CommandSubcommand, cordon::CordonArguments, get::GetArguments,
+        list::ListArguments, uncordon::UncordonArguments, versions::VersionsArguments,
+    },
+    operation::{OperationCommand, drain::DrainArguments},
     pool::PoolCommand,
     provider::ProviderCommand,
-    replica::ReplicaCommand,
     rollout::RolloutCommand,
     server::ServerArguments,
     settings::GlobalArguments,
     sim::SimCommand,
-    snapshot::SnapshotCommand,
-    status::StatusArguments,
-    tls::TlsCommand,
-    token::TokenCommand,
-    top::TopArguments,
+    status::{StatusArguments, explain::ExplainArguments, top::TopArguments},
     topology::TopologyArguments,
-    uncordon::UncordonArguments,
     version::VersionArguments,
 };
 
@@ -56,6 +50,11 @@ pub(crate) struct Arguments {
     pub(crate) global: GlobalArguments,
     #[command(subcommand)]
     pub(crate) command: Command,
+}
+
+/// Returns the definition of the whole command line.
+pub(crate) fn definition() -> clap::Command {
+    help::grouped(listing::with_watch(Arguments::command(), ""))
 }
 
 /// The top-level subcommands.
@@ -108,7 +107,11 @@ pub(crate) enum Command {
     /// Watch pools, their costs and unhealthy nodes
     Top(TopArguments),
     /// Compare the driver, kernel and firmware versions of each pool's nodes
-    Drift(DriftArguments),
+    Versions(VersionsArguments),
+    /// Deprecated name of `navarch versions`
+    // Unlike a clap alias, a hidden command keeps the shell completion of its flags.
+    #[command(hide = true)]
+    Drift(VersionsArguments),
     /// Show the switches and NVLink domains of the nodes, or import or export them
     Topology(TopologyArguments),
     /// Show instance costs
@@ -193,7 +196,7 @@ impl Command {
             Self::Gpu(command) => command.run(invocation).await,
             Self::Pool(command) => command.run(invocation).await,
             Self::Top(arguments) => arguments.run(invocation).await,
-            Self::Drift(arguments) => arguments.run(invocation).await,
+            Self::Versions(arguments) | Self::Drift(arguments) => arguments.run(invocation).await,
             Self::Topology(arguments) => arguments.run(invocation).await,
             Self::Cost(arguments) => arguments.run(invocation).await,
             Self::Breaker(command) => command.run(invocation).await,
@@ -217,8 +220,8 @@ impl Command {
             Self::Tls(command) => command.run(invocation),
             Self::Context(command) => command.run(invocation),
             Self::Version(arguments) => arguments.run(invocation),
-            Self::Completion(arguments) => arguments.run(invocation),
-            Self::ManPages(arguments) => arguments.run(invocation),
+            Self::Completion(arguments) => arguments.run(definition(), invocation),
+            Self::ManPages(arguments) => arguments.run(definition(), invocation),
         }
     }
 

@@ -1,4 +1,4 @@
-use clap::{CommandFactory as _, error::ErrorKind};
+use clap::error::ErrorKind;
 
 use super::*;
 
@@ -20,6 +20,9 @@ const VALID_LINES: &[&str] = &[
     "navarch agent --server A,B,C --node-id ID --pool P --provider X --fake-gpus 8",
     "navarch -s A agent --node-id ID --sys-dir DIR --check a=/bin/true",
     "navarch agent check --sys-dir DIR --expect ports=8 -o json",
+    "navarch versions --pool P",
+    "navarch node reset-secret ID --reason because",
+    "navarch node reset ID --reason because",
     "navarch drift --pool P",
     "navarch topology --pool P",
     "navarch topology export --format slurm-block --pool P --block-sizes 16,32",
@@ -145,4 +148,16 @@ fn invalid_command_lines_are_usage_errors_with_exit_code_2() {
         let error = parse(line).unwrap_err();
         assert_eq!((error.kind(), error.exit_code()), (kind, 2), "{line}");
     }
+}
+
+#[test]
+fn every_visible_command_is_in_exactly_one_help_group() {
+    let mut root = definition();
+    root.build();
+    let visible = root.get_subcommands().filter(|command| !command.is_hide_set());
+    let mut visible: Vec<_> = visible.map(clap::Command::get_name).collect();
+    let mut grouped = help::GROUPS.map(|(_, names)| names).concat();
+    visible.sort_unstable();
+    grouped.sort_unstable();
+    assert_eq!(grouped, visible);
 }

@@ -1,7 +1,7 @@
-use clap::Args;
+use clap::{Args, Command};
 use clap_complete::Shell;
 
-use super::{failure::Failure, invocation::Invocation, listing::definition};
+use super::{failure::Failure, invocation::Invocation};
 
 /// `navarch completion SHELL`
 #[derive(Clone, Debug, Args)]
@@ -11,9 +11,13 @@ pub(crate) struct CompletionArguments {
 }
 
 impl CompletionArguments {
-    pub(crate) fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
+    pub(crate) fn run(
+        self,
+        mut definition: Command,
+        invocation: &mut Invocation,
+    ) -> Result<(), Failure> {
         let mut script = Vec::new();
-        clap_complete::generate(self.shell, &mut definition(), "navarch", &mut script);
+        clap_complete::generate(self.shell, &mut definition, "navarch", &mut script);
         invocation.printer.line(String::from_utf8_lossy(&script).trim_end())
     }
 }

@@ -2,7 +2,7 @@ use std::io::{self, BufRead as _, IsTerminal as _};
 
 use clap::{Args, builder::FalseyValueParser};
 
-use crate::{failure::Failure, output::message, snapshot::blocking};
+use super::{blocking::blocking, failure::Failure, output::message};
 
 /// Maximum number of names listed in a confirmation prompt.
 const NAMED: usize = 5;

@@ -1,6 +1,6 @@
 use std::{
     fmt,
-    io::{self, IsTerminal as _},
+    io::{self, IsTerminal as _, Write as _},
     process::ExitCode,
     sync::Arc,
 };
@@ -9,8 +9,6 @@ use bytes::Bytes;
 use miette::{Diagnostic, LabeledSpan, MietteHandlerOpts, SourceCode};
 use navarch_client::CallError;
 use tonic::Code;
-
-use super::output;
 
 /// A line width large enough to disable wrapping.
 const NO_WRAP_WIDTH: usize = 10_000;
@@ -151,7 +149,9 @@ impl Failure {
         let code = ExitCode::from(self.kind.exit_code());
         if !matches!(self.kind, FailureKind::OutputClosed | FailureKind::Reported(_)) {
             set_error_style(io::stderr().is_terminal());
-            output::message(&format!("{:?}", miette::Report::new(self)));
+            let text = format!("{:?}", miette::Report::new(self));
+            // A write error is ignored, because there is nowhere else to report it.
+            let _ = writeln!(io::stderr(), "{text}");
         }
         code
     }

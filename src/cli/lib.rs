@@ -1,39 +1,30 @@
-//! The command-line interface, with one file per command.
+//! The command-line interface. Each domain's folder has its commands and, in `rows`, the table
+//! columns of its records.
 //!
 //! | module | contents |
 //! |---|---|
-//! | `arguments` | the command tree and dispatch |
+//! | `node`, `health`, `check`, `topology` | nodes, their GPUs and health policies, active checks, locations |
+//! | `operation`, `rollout`, `breaker`, `scheduler` | drains and repairs, and what delays them |
+//! | `pool`, `instance`, `provider`, `cost` | capacity |
+//! | `config`, `group`, `access` | the configuration; replicas and snapshots; tokens and sign-in |
+//! | `status`, `events` | views that span all domains |
+//! | `server`, `agent`, `dev`, `fake_cloud` | long-running commands |
+//! | `bench`, `sim` | benchmarks; scenarios on simulated fleets |
+//! | `context`, `version`, `completion`, `man_pages` | client settings and documentation |
+//! | `arguments`, `help` | the command tree and dispatch; the groups of `--help` |
 //! | `settings`, `context_file` | global flags, environment and context file |
 //! | `invocation` | a command's settings, printer, clock and client |
-//! | `failure` | errors and exit codes |
-//! | `output`, `rows` | output formats; the table columns of each record type |
-//! | `choices`, `duration`, `file_argument`, `node_selection`, `selector` | argument parsers |
-//! | `listing`, `names` | `--watch` and `-o csv` of lists; warnings about unknown names |
+//! | `failure`, `output` | errors and exit codes; output formats |
+//! | `choices`, `duration`, `file_argument` | argument parsers |
+//! | `listing`, `watch`, `names` | `--watch` and `-o csv` of lists; warnings about unknown names |
 //! | `confirm` | `--dry-run`, `--yes` and the confirmation prompt |
-//! | `signals`, `telemetry` | signal handling; logging |
-//! | `server`, `dev`, `agent`, `fake_cloud` | long-running commands |
-//! | `list`, `get`, `cordon`, `uncordon`, `drain`, `node`, `repair`, `gpu` | nodes and their GPUs |
-//! | `operation`, `rollout/`, `maintenance` | operations; rollouts; output about nodes in maintenance |
-//! | `check/` | active checks and their report |
-//! | `node_command`, `issue` | node commands |
-//! | `instance`, `terminate`, `pool`, `provider`, `breaker`, `apply`, `config`, `pool_check`, `policy/` | the fleet and its configuration |
-//! | `events`, `audit`, `status`, `overview`, `backup`, `replica`, `level`, `tls` | the event log, the status screen, the group |
-//! | `top`, `explain`, `cost` | the live view, explanations of decisions, costs |
-//! | `topology/` | switches and NVLink domains: the tree, import and export |
-//! | `token`, `login/` | API tokens; single sign-on |
-//! | `init` | the files of a new group |
-//! | `snapshot/` | saving the fleet state to a file and restoring a group from it |
-//! | `bench` | load generators |
-//! | `sim` | scenarios on simulated fleets |
-//! | `context`, `version`, `completion`, `man_pages` | client settings and documentation |
+//! | `blocking`, `signals`, `telemetry`, `log_filter` | blocking work; signal handling; logging |
 
+mod access;
 mod agent;
-mod agent_check;
-mod apply;
 mod arguments;
-mod audit;
-mod backup;
 mod bench;
+mod blocking;
 mod breaker;
 mod check;
 mod choices;
@@ -42,64 +33,38 @@ mod config;
 mod confirm;
 mod context;
 mod context_file;
-mod cordon;
 mod cost;
 mod dev;
-mod drain;
-mod drift;
 mod duration;
 mod events;
-mod explain;
 mod failure;
 mod fake_cloud;
 mod file_argument;
-mod get;
-mod gpu;
-mod init;
+mod group;
+mod health;
+mod help;
 mod instance;
 mod invocation;
-mod issue;
-mod level;
-mod list;
 mod listing;
 mod log_filter;
-mod login;
-mod machine_arguments;
-mod maintenance;
 mod man_pages;
 mod names;
 mod node;
-mod node_command;
-mod node_selection;
-mod occupancy;
 mod operation;
 mod output;
-mod overview;
-mod policy;
 mod pool;
-mod pool_check;
 mod provider;
-mod quit_key;
-mod repair;
-mod replica;
 mod rollout;
-mod rows;
-mod selector;
+mod scheduler;
 mod server;
 mod settings;
 mod signals;
 mod sim;
-mod snapshot;
 mod status;
-mod suspension;
 pub mod telemetry;
-mod terminate;
-mod tls;
-mod token;
-mod top;
 mod topology;
-mod uncordon;
 mod version;
+mod watch;
 
 use std::{env, ffi::OsString, process::ExitCode};
 
@@ -135,7 +100,7 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
 fn run_arguments(arguments: Vec<OsString>) -> ExitCode {
     // Monitoring systems run `agent check`, and would read a usage error's exit code as a fault.
     let is_plugin = arguments.windows(2).any(|words| words == ["agent", "check"]);
-    let parsed = listing::definition().try_get_matches_from(arguments);
+    let parsed = arguments::definition().try_get_matches_from(arguments);
     let parsed = parsed.and_then(|matches| Ok((Arguments::from_arg_matches(&matches)?, matches)));
     let (Arguments { global, command }, matches) = match parsed {
         Ok(arguments) => arguments,
@@ -182,7 +147,7 @@ fn prepare(global: &GlobalArguments, command: &Command) -> Result<(Settings, Run
     };
     let mut settings = Settings::resolve(global, file, |name| env::var(name).ok())?;
     if settings.token.is_none() && !command.offline() && !matches!(command, Command::Login(_)) {
-        settings.token = login::saved::read(&settings.endpoints);
+        settings.token = access::login::saved::read(&settings.endpoints);
     }
     let mut builder = if command.serves() {
         runtime::Builder::new_multi_thread()
@@ -219,7 +184,7 @@ async fn run(
         names::check_pools(flags, &invocation).await;
     }
     match listing::is_watched(flags) {
-        true => listing::watch(matches, &mut invocation).await,
+        true => watch::run(matches, &mut invocation).await,
         false => command.run(&mut invocation).await,
     }
 }

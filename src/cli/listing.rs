@@ -1,16 +1,8 @@
 //! The `--watch` and `-o csv` options, which all list commands share.
 
-use std::time::Duration;
+use clap::{Arg, ArgAction, ArgMatches, Command};
 
-use clap::{Arg, ArgAction, ArgMatches, Command, CommandFactory as _, FromArgMatches as _};
-
-use super::{
-    arguments::Arguments,
-    failure::Failure,
-    invocation::Invocation,
-    output::{CLEAR, Format, message},
-    signals,
-};
+use super::failure::Failure;
 
 const LISTS: [&str; 18] = [
     "audit",
@@ -33,14 +25,9 @@ const LISTS: [&str; 18] = [
     "token list",
 ];
 const WATCH: &str = "watch_list";
-const INTERVAL: Duration = Duration::from_secs(2);
 
-/// Returns the definition of the whole command line.
-pub(crate) fn definition() -> Command {
-    with_watch(Arguments::command(), "")
-}
-
-fn with_watch(command: Command, path: &str) -> Command {
+/// Adds `--watch` to the list commands at or below `command`, whose full name is `path`.
+pub(crate) fn with_watch(command: Command, path: &str) -> Command {
     if !LISTS.contains(&path) {
         return command.mut_subcommands(|inner| {
             let path = format!("{path} {}", inner.get_name());
@@ -85,51 +72,10 @@ pub(crate) fn require_one_list(name: &str, flags: &ArgMatches) -> Result<(), Fai
     Ok(())
 }
 
-/// Repeats a command until it is interrupted, even while the replicas are unreachable.
-pub(crate) async fn watch(
-    matches: &ArgMatches,
-    invocation: &mut Invocation,
-) -> Result<(), Failure> {
-    let stop = signals::stop_on_signal(&invocation.spawner)?;
-    stop.run_until_cancelled(repeat(matches, invocation)).await.unwrap_or(Ok(()))
-}
-
-async fn repeat(matches: &ArgMatches, invocation: &mut Invocation) -> Result<(), Failure> {
-    let is_terminal = invocation.printer.screen().width.is_some();
-    let separator = match invocation.printer.format() {
-        Format::Table | Format::Wide if is_terminal => CLEAR,
-        Format::Table | Format::Wide | Format::Name => "\n",
-        Format::Yaml => "---\n",
-        Format::Json => "",
-    };
-    let mut shown = None;
-    loop {
-        let arguments = Arguments::from_arg_matches(matches);
-        let command = arguments.map_err(|error| Failure::usage(error.to_string()))?.command;
-        invocation.printer.resize();
-        invocation.printer.capture();
-        let result = Box::pin(command.run(invocation)).await;
-        let captured = invocation.printer.take_captured();
-        match result {
-            Ok(()) if shown.as_ref() == Some(&captured) => {}
-            Ok(()) => {
-                invocation.printer.text(&format!("{separator}{}", captured.output))?;
-                captured.notes.iter().for_each(|note| message(note));
-                shown = Some(captured);
-            }
-            Err(failure) if failure.is_transient() => {
-                message(&failure.to_string());
-                shown = None;
-            }
-            Err(failure) => return Err(failure),
-        }
-        invocation.clock.sleep(INTERVAL).await;
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::arguments::definition;
 
     #[test]
     fn every_list_command_supports_watch_and_csv_output_but_not_both_together() {

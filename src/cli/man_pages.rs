@@ -1,9 +1,9 @@
 use std::{fs, path::PathBuf};
 
-use clap::Args;
+use clap::{Args, Command};
 use serde_json::json;
 
-use super::{failure::Failure, invocation::Invocation, listing::definition};
+use super::{failure::Failure, invocation::Invocation};
 
 /// `navarch man-pages DIR`
 #[derive(Clone, Debug, Args)]
@@ -13,10 +13,14 @@ pub(crate) struct ManPagesArguments {
 }
 
 impl ManPagesArguments {
-    pub(crate) fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
+    pub(crate) fn run(
+        self,
+        definition: Command,
+        invocation: &mut Invocation,
+    ) -> Result<(), Failure> {
         let directory = self.directory.display();
         fs::create_dir_all(&self.directory)
-            .and_then(|()| clap_mangen::generate_to(definition(), &self.directory))
+            .and_then(|()| clap_mangen::generate_to(definition, &self.directory))
             .map_err(|error| {
                 Failure::refused(format!("cannot write manual pages to {directory}: {error}"))
             })?;

@@ -5,7 +5,7 @@ use navarch_server::Options;
 use rustix::{fs::Mode, process::umask};
 
 use super::{
-    apply,
+    config::apply,
     failure::Failure,
     invocation::Invocation,
     signals::{self, ParentArguments},

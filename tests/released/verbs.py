@@ -41,11 +41,11 @@ def listed(binary: Path, verb: tuple[str, ...] = ()) -> Iterator[str]:
             yield from argument(typed, " ".join(part.split()))
         elif name := re.search(r"--[\w-]+", part):
             yield f"{typed} {name[0]}"
-    commands = re.search(r"\nCommands:\n(.*?)\n\n", text, re.DOTALL)
-    for name in re.findall(r"^  (\S+)", commands[1] if commands else "", re.MULTILINE):
+    commands = "\n".join(re.findall(r"^(?:Commands|\w[\w ]* commands):\n(.*?)\n\n", text, re.DOTALL | re.MULTILINE))
+    for name in re.findall(r"^  (\S+)", commands, re.MULTILINE):
         if name != "help":
             yield from listed(binary, (*verb, name))
-    for alias in aliases(commands[1] if commands else ""):
+    for alias in aliases(commands):
         yield f"{typed} {alias}"
 
 
@@ -75,6 +75,11 @@ def argument(typed: str, detail: str) -> Iterator[str]:
 def broken(binary: Path, before: set[str]) -> Iterator[str]:
     """Yields the CLI changes that would break a script written for the `before` listing."""
     now = set(listed(binary))
+    # The help does not list a deprecated verb, but that verb must keep its flags and defaults too.
+    for line in sorted(before - now):
+        words = line.split()[1:]
+        if words[-1:] == ["--help"] and run(binary, *words).returncode == 0:
+            now.update(listed(binary, tuple(words[:-1])))
     for line in sorted(before - now):
         typed, colon, detail = line.partition(": ")
         if colon:

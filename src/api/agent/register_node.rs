@@ -201,7 +201,7 @@ fn accepts_secret(
 fn lacks_secret(node_id: &str, settings: &Settings, last: LastHeartbeat, now_ms: u64) -> Status {
     let message = format!(
         "node {node_id} is still sending heartbeats and has a secret that this agent does not \
-         know; if its disk was replaced, run `navarch node reset {node_id}`"
+         know; if its disk was replaced, run `navarch node reset-secret {node_id}`"
     );
     let silent_ms = last.seen_ms.saturating_add(timeout_ms(settings, last.told_interval_ms));
     let wait = Duration::from_millis(silent_ms.saturating_sub(now_ms));

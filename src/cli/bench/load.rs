@@ -1,284 +1,111 @@
-use std::{
-    sync::{
-        Arc,
-        atomic::{AtomicU64, Ordering},
-    },
-    time::Duration,
-};
+//! Connects the load generators to the settings, the terminal and the exit codes.
 
-use navarch_client::{CallError, CallOptions, Client, Rpc};
-use navarch_host::{Clock, Instant, Spawner, TaskHandle};
-use tokio_util::sync::CancellationToken;
+use std::sync::Arc;
 
-use super::{measure::Measure, report::Report};
+use navarch_bench::{Console, Error, Latency, Outcome, ProgressLine, Report, Target};
+
 use crate::{
     failure::{Failure, FailureKind},
     invocation::Invocation,
-    output::{Progress, message},
+    output::{Format, Printer, Progress, message},
     signals,
 };
 
-/// Interval between progress updates.
-const PROGRESS_INTERVAL: Duration = Duration::from_secs(1);
+const CHECK_STATUS: &str = "run `navarch status` to check the replica group";
 
-/// Target number of concurrent calls per connection. A replica accepts about 200.
-const CALLS_PER_CONNECTION: usize = 64;
-
-/// Maximum number of connections to each replica.
-const MAX_CONNECTIONS: usize = 8;
-
-/// The state shared by all workers of a load generator.
-#[derive(Clone)]
-pub(super) struct Load {
-    client: Client,
-    options: CallOptions,
-    clock: Clock,
-    spawner: Arc<dyn Spawner>,
-    measure: Arc<Measure>,
-    stop: CancellationToken,
+/// Returns the configured replicas as a benchmark's target. SIGINT stops the benchmark early.
+pub(super) fn target(invocation: &Invocation) -> Result<Target, Failure> {
+    Ok(Target {
+        endpoints: invocation.settings.endpoints.clone(),
+        client_options: invocation.client_options(),
+        call_options: invocation.call_options(),
+        clock: invocation.clock.clone(),
+        spawner: Arc::clone(&invocation.spawner),
+        stop: signals::stop_on_signal(&invocation.spawner)?,
+        console: Arc::new(Stderr),
+    })
 }
 
-impl Load {
-    /// Creates a load generator sized for `in_flight` concurrent calls. SIGINT stops it early.
-    pub(super) fn new(
-        invocation: &Invocation,
-        in_flight: usize,
-        connections: Option<usize>,
-    ) -> Result<Self, Failure> {
-        let mut options = invocation.client_options();
-        options.connections_per_replica = connections
-            .unwrap_or_else(|| in_flight.div_ceil(CALLS_PER_CONNECTION))
-            .clamp(1, MAX_CONNECTIONS);
-        Ok(Self {
-            client: invocation.client_with(options)?,
-            options: invocation.call_options(),
-            clock: invocation.clock.clone(),
-            spawner: Arc::clone(&invocation.spawner),
-            measure: Arc::new(Measure::new()),
-            stop: signals::stop_on_signal(&invocation.spawner)?,
-        })
+struct Stderr;
+
+impl Console for Stderr {
+    fn message(&self, text: &str) {
+        message(text);
     }
 
-    pub(super) fn client(&self) -> &Client {
-        &self.client
+    fn progress(&self) -> Box<dyn ProgressLine> {
+        Box::new(Progress::start())
+    }
+}
+
+impl ProgressLine for Progress {
+    fn update(&self, text: &str) {
+        Progress::update(self, text);
     }
 
-    pub(super) fn options(&self) -> &CallOptions {
-        &self.options
+    fn finish(self: Box<Self>) {
+        Progress::finish(*self);
     }
+}
 
-    /// Returns the token that is canceled when the user interrupts the benchmark.
-    pub(super) fn stop(&self) -> &CancellationToken {
-        &self.stop
-    }
-
-    pub(super) fn options_mut(&mut self) -> &mut CallOptions {
-        &mut self.options
-    }
-
-    /// Returns a copy of this load generator with empty measurements.
-    pub(super) fn with_new_measurements(&self) -> Self {
-        Self { measure: Arc::new(Measure::new()), ..self.clone() }
-    }
-
-    /// Returns whether the user interrupted the benchmark.
-    pub(super) fn stopped(&self) -> bool {
-        self.stop.is_cancelled()
-    }
-
-    /// Returns the measurements recorded so far.
-    pub(super) fn measure(&self) -> &Measure {
-        &self.measure
-    }
-
-    /// Runs `clients` workers for `duration`. Each worker starts its next call when the previous
-    /// one finishes. `request` builds a request from the worker's index and call count.
-    pub(super) async fn closed_loops<R>(
-        &self,
-        clients: usize,
-        duration: Duration,
-        request: impl Fn(usize, u64) -> R::Request + Clone + Send + 'static,
-    ) -> Duration
-    where
-        R: Rpc + 'static,
-    {
-        let started = self.clock.now();
-        let end = started + duration;
-        let workers = (0..clients).map(|worker| {
-            let (load, request) = (self.clone(), request.clone());
-            self.spawner.spawn("bench worker", async move {
-                for count in 0.. {
-                    let now = load.clock.now();
-                    if now >= end || load.stop.is_cancelled() {
-                        break;
-                    }
-                    load.call::<R>(request(worker, count), now).await;
-                }
-            })
-        });
-        let workers: Vec<_> = workers.collect();
-        self.join(workers, started).await
-    }
-
-    /// Makes calls on a fixed schedule, regardless of whether earlier calls have finished, up to
-    /// the schedule's concurrency limit. Latency is measured from each call's scheduled time.
-    pub(super) async fn open_loop<R>(
-        &self,
-        schedule: Schedule,
-        request: impl Fn(u64) -> R::Request + Clone + Send + 'static,
-    ) -> Duration
-    where
-        R: Rpc + 'static,
-    {
-        let load = self.clone();
-        self.open_loop_of(schedule, move |number| {
-            let (load, request) = (load.clone(), request(number));
-            async move { load.client.call::<R>(request, &load.options).await.map(drop) }
-        })
-        .await
-    }
-
-    /// Like `open_loop`, but runs an arbitrary operation `act` instead of a single RPC.
-    pub(super) async fn open_loop_of<F>(
-        &self,
-        Schedule { total, spacing, in_flight }: Schedule,
-        act: impl Fn(u64) -> F + Clone + Send + 'static,
-    ) -> Duration
-    where
-        F: Future<Output = Result<(), CallError>> + Send,
-    {
-        let started = self.clock.now();
-        let next = Arc::new(AtomicU64::new(0));
-        let workers = (0..in_flight).map(|_| {
-            let (load, act, next) = (self.clone(), act.clone(), Arc::clone(&next));
-            self.spawner.spawn("bench worker", async move {
-                loop {
-                    let number = next.fetch_add(1, Ordering::Relaxed);
-                    if number >= total || load.stop.is_cancelled() {
-                        break;
-                    }
-                    let due = started + spacing.of(number);
-                    tokio::select! {
-                        biased;
-                        () = load.stop.cancelled() => break,
-                        () = load.clock.sleep_until(due) => {}
-                    }
-                    load.count(act(number).await, due);
-                }
-            })
-        });
-        let workers: Vec<_> = workers.collect();
-        self.join(workers, started).await
-    }
-
-    async fn call<R: Rpc>(&self, request: R::Request, counted_from: Instant) {
-        let result = self.client.call::<R>(request, &self.options).await;
-        self.count(result.map(drop), counted_from);
-    }
-
-    fn count(&self, result: Result<(), CallError>, counted_from: Instant) {
-        match result {
-            Ok(()) => self.measure.succeeded(self.clock.now().since(counted_from)),
-            Err(error) => self.measure.failed(error.code_name(), || error.to_string()),
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        match error {
+            Error::Client(error) => Self::usage(error.to_string()),
+            Error::Call { what, error } => Self::from_call(what, &error),
+            Error::Registration(message) => Self::refused(message).help(CHECK_STATUS),
+            Error::Failed(message) => Self::refused(message),
         }
     }
+}
 
-    /// Waits for all workers while printing progress, and returns the elapsed time.
-    async fn join(&self, workers: Vec<TaskHandle>, started: Instant) -> Duration {
-        let progress = Progress::start();
-        let all = async {
-            for worker in workers {
-                worker.join().await;
-            }
-        };
-        let mut all = std::pin::pin!(all);
-        let mut before = 0;
-        while self.clock.timeout(PROGRESS_INTERVAL, &mut all).await.is_err() {
-            let (ok, failed) = self.measure.call_counts();
-            let seconds = self.clock.now().since(started).as_secs_f64();
-            let p99 = self.measure.p99_ms();
-            let rate = ok - before;
-            progress.update(&format!(
-                "after {seconds:.0} s: {ok} ok, {failed} failed, {rate} calls/s, p99 latency \
-                 {p99:.2} ms"
-            ));
-            before = ok;
+/// Prints the report. Returns an error if every call failed.
+pub(super) fn print(outcome: &Outcome, printer: &mut Printer) -> Result<(), Failure> {
+    let Outcome { report, examples } = outcome;
+    for (code, example) in examples {
+        message(&format!("{code}: {example}"));
+    }
+    print_report(report, printer)?;
+    if report.ok > 0 || report.failed == 0 {
+        return Ok(());
+    }
+    let kind = match report.errors.keys().next() {
+        Some(&"unavailable") => FailureKind::Unreachable,
+        Some(&"deadline_exceeded") => FailureKind::TimedOut,
+        Some(&("unauthenticated" | "permission_denied")) => FailureKind::NotAllowed,
+        _ => FailureKind::Refused,
+    };
+    let message = format!("all {} calls failed", report.failed);
+    Err(Failure::new(kind, message).help(CHECK_STATUS))
+}
+
+/// Writes the report to stdout. JSON output is a single line.
+fn print_report(report: &Report, printer: &mut Printer) -> Result<(), Failure> {
+    match printer.format() {
+        Format::Json => {
+            let text = serde_json::to_string(report)
+                .map_err(|error| Failure::refused(format!("cannot write the report: {error}")))?;
+            printer.line(&text)
         }
-        progress.finish();
-        self.clock.now().since(started)
-    }
-
-    /// Prints the report. Returns an error if every call failed.
-    pub(super) fn finish(
-        &self,
-        report: &Report,
-        invocation: &mut Invocation,
-    ) -> Result<(), Failure> {
-        let examples = self.measure.examples();
-        for (code, example) in &examples {
-            message(&format!("{code}: {example}"));
-        }
-        report.print(&mut invocation.printer)?;
-        if report.ok > 0 || report.failed == 0 {
-            return Ok(());
-        }
-        let kind = match report.errors.keys().next() {
-            Some(&"unavailable") => FailureKind::Unreachable,
-            Some(&"deadline_exceeded") => FailureKind::TimedOut,
-            Some(&("unauthenticated" | "permission_denied")) => FailureKind::NotAllowed,
-            _ => FailureKind::Refused,
-        };
-        let message = format!("all {} calls failed", report.failed);
-        Err(Failure::new(kind, message).help("run `navarch status` to check the replica group"))
+        Format::Yaml => printer.value(report),
+        Format::Table | Format::Wide | Format::Name => printer.line(&text(report)),
     }
 }
 
-/// The schedule of an open-loop benchmark.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Schedule {
-    /// Total number of calls.
-    pub(super) total: u64,
-    /// Time between consecutive calls.
-    pub(super) spacing: Spacing,
-    /// Maximum number of concurrent calls.
-    pub(super) in_flight: usize,
-}
-
-/// A rate of `parts` calls per `interval`. Storing the ratio avoids the drift that a rounded
-/// per-call delay would accumulate over hours.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Spacing {
-    /// The period over which `parts` calls are spread.
-    pub(super) interval: Duration,
-    /// Number of calls per interval, at least 1.
-    pub(super) parts: u64,
-}
-
-impl Spacing {
-    /// Returns the scheduled time of call `number`, relative to the start.
-    pub(super) fn of(self, number: u64) -> Duration {
-        let nanos = self.interval.as_nanos() * u128::from(number) / u128::from(self.parts.max(1));
-        Duration::from_nanos(u64::try_from(nanos).unwrap_or(u64::MAX))
+fn text(report: &Report) -> String {
+    let Latency { p50, p90, p99, max } = &report.latency_ms;
+    let mut text = format!(
+        "{} by {} clients for {:.1} s: {} ok, {} failed, {:.0}/s\n\
+         latency ms: p50 {p50:.2}, p90 {p90:.2}, p99 {p99:.2}, max {max:.2}",
+        report.operation,
+        report.clients,
+        report.duration_s,
+        report.ok,
+        report.failed,
+        report.rate_per_s
+    );
+    for (code, count) in &report.errors {
+        text.push_str(&format!("\n{code}: {count}"));
     }
-
-    /// Returns the number of calls scheduled within `duration`.
-    pub(super) fn within(self, duration: Duration) -> u64 {
-        let interval = self.interval.as_nanos().max(1);
-        let calls = duration.as_nanos() * u128::from(self.parts) / interval;
-        u64::try_from(calls).unwrap_or(u64::MAX)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn benchmark_requests_are_spread_evenly_over_the_interval() {
-        let spacing = Spacing { interval: Duration::from_secs(10), parts: 130_000 };
-        assert_eq!(spacing.within(Duration::from_secs(60)), 780_000);
-        assert_eq!(spacing.of(0), Duration::ZERO);
-        assert_eq!(spacing.of(13_000), Duration::from_secs(1));
-        assert_eq!(spacing.of(780_000), Duration::from_secs(60));
-    }
+    text
 }

@@ -1,35 +1,20 @@
-//! `navarch bench`: load generators and in-process benchmarks.
-//!
-//! | module | contents |
-//! |---|---|
-//! | `writes`, `heartbeats`, `reads`, `commands`, `reports` | load generators |
-//! | `faults` | GPU faults injected into the agents' kernel logs |
-//! | `policy` | in-process health policy evaluation |
-//! | `controllers` | in-process passes of the leader's controllers |
-//! | `credentials` | in-process verification of node secrets |
-//! | `load` | closed-loop and open-loop request drivers |
-//! | `measure`, `histogram`, `report` | recording results in bounded memory, and printing them |
+//! `navarch bench`: the arguments and the output of the benchmarks in `navarch_bench`.
 
 mod commands;
 mod controllers;
+mod count;
 mod credentials;
 mod faults;
 mod heartbeats;
-mod histogram;
 mod load;
-mod measure;
 mod policy;
 mod reads;
-mod report;
 mod reports;
 mod writes;
 
 use clap::Subcommand;
 
 use super::{failure::Failure, invocation::Invocation};
-
-/// Maximum number of clients, nodes or connections that one process is expected to handle.
-const MAX_COUNT: usize = 1_000_000;
 
 /// `navarch bench ...`
 #[derive(Clone, Debug, Subcommand)]
@@ -77,13 +62,5 @@ impl BenchCommand {
             Self::Credentials(arguments) => arguments.run(invocation),
             Self::Policy(arguments) => arguments.run(invocation),
         }
-    }
-}
-
-/// Parses a count from 1 to `MAX_COUNT`.
-fn count(text: &str) -> Result<usize, String> {
-    match text.parse() {
-        Ok(count) if (1..=MAX_COUNT).contains(&count) => Ok(count),
-        _ => Err(format!("`{text}` is not a number from 1 to {MAX_COUNT}")),
     }
 }

@@ -1,80 +1,33 @@
-use std::{collections::BTreeMap, process, time::Duration};
+use std::time::Duration;
 
 use clap::Args;
-use navarch_client::rpc::RegisterNode;
-use navarch_proto::api;
-use prost::Message as _;
+use navarch_bench::Writes;
 
-use super::load::Load;
+use super::{count::count, load};
 use crate::{duration, failure::Failure, invocation::Invocation};
-
-/// Size of each write, in bytes.
-const SIZE: usize = 256;
 
 /// `navarch bench writes`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct WritesArguments {
     /// Number of concurrent closed-loop clients
-    #[arg(long, default_value_t = 64, value_parser = super::count)]
+    #[arg(long, default_value_t = 64, value_parser = count)]
     clients: usize,
     /// Duration of the benchmark
     #[arg(long, default_value = "10s", value_parser = duration::parse_positive)]
     duration: Duration,
     /// HTTP/2 connections to each replica [default: one per 64 clients]
-    #[arg(long, value_parser = super::count)]
+    #[arg(long, value_parser = count)]
     connections: Option<usize>,
 }
 
 impl WritesArguments {
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
-        let load = Load::new(invocation, self.clients, self.connections)?;
-        // IDs are unique per run, because re-registering existing nodes would measure a different
-        // code path.
-        let run = format!("{:x}-{:x}", invocation.clock.wall_ms(), process::id());
-        let took = load
-            .closed_loops::<RegisterNode>(self.clients, self.duration, move |worker, count| {
-                registration(format!("bench-{run}-{worker}-{count}"))
-            })
-            .await;
-        let report = load.measure().report("writes", self.clients, took);
-        load.finish(&report, invocation)
-    }
-}
-
-/// Builds a registration request that is padded to about [`SIZE`] bytes.
-fn registration(node_id: String) -> api::RegisterNodeRequest {
-    let mut request = api::RegisterNodeRequest {
-        node_id,
-        provider: "bench".to_owned(),
-        region: "bench-1".to_owned(),
-        zone: "bench-1a".to_owned(),
-        instance_type: "bench".to_owned(),
-        gpus: Vec::new(),
-        metadata: Some(api::NodeMetadata {
-            hostname: "bench".to_owned(),
-            labels: BTreeMap::from([("padding".to_owned(), String::new())]),
-            ..Default::default()
-        }),
-        ..api::RegisterNodeRequest::default()
-    };
-    // Pad the request to `SIZE` with a label. Two bytes are reserved, because the padding adds one
-    // byte each to the protobuf length prefixes of the label and the metadata.
-    let missing = SIZE.saturating_sub(request.encoded_len() + 2);
-    if let Some(metadata) = &mut request.metadata {
-        metadata.labels.insert("padding".to_owned(), "x".repeat(missing));
-    }
-    request
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn benchmark_write_is_about_256_bytes() {
-        for id in ["bench-0-0-0", "bench-19a3b4c5d6e-1a2b-255-100000"] {
-            let size = registration(id.to_owned()).encoded_len();
-            assert!((SIZE - 3..=SIZE + 3).contains(&size), "{id}: {size}");
-        }
+        let benchmark = Writes {
+            clients: self.clients,
+            duration: self.duration,
+            connections: self.connections,
+        };
+        let outcome = benchmark.run(&load::target(invocation)?).await?;
+        load::print(&outcome, &mut invocation.printer)
     }
 }

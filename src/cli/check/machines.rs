@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 use navarch_client::rpc::ListInstances;
 use navarch_proto::api::{InstanceInfo, ListInstancesRequest, ListNodesRequest, NodeInfo};
 
-use crate::{failure::Failure, invocation::Invocation, list};
+use crate::{failure::Failure, invocation::Invocation, node::list};
 
 /// Maximum number of instances per request.
 const PAGE_SIZE: u32 = 1_000;

@@ -5,9 +5,11 @@
 //! | `run` | starting a sweep, and waiting for its verdicts |
 //! | `machines` | the machines behind a pool's nodes |
 //! | `report` | the HTML report for the provider |
+//! | `rows` | table columns |
 
 mod machines;
 mod report;
+mod rows;
 mod run;
 
 use std::path::PathBuf;
@@ -20,13 +22,12 @@ use navarch_client::{
 use navarch_fleet::{LIFECYCLE_LEVEL, sweep_name};
 use navarch_proto::api::{self, CheckRunState, Sweep};
 
-use self::{machines::Machines, run::RunArguments};
+use self::{machines::Machines, rows::members, run::RunArguments};
 use super::{
     failure::{Failure, FailureKind},
+    group::level,
     invocation::Invocation,
-    level,
     output::{Format, Record as _, message_value},
-    rows::check::members,
 };
 
 /// `navarch check ...`

@@ -10,14 +10,16 @@ use navarch_proto::{
 };
 use prost_types::Timestamp;
 
-use super::machines::Machines;
-use crate::{
-    failure::Failure,
-    output::{age, message, one_line_of},
-    rows::check::{
+use super::{
+    machines::Machines,
+    rows::{
         bandwidth, check_name, measurement, members, message_size, run_state, sweep_state, verdict,
         verdict_counts,
     },
+};
+use crate::{
+    failure::Failure,
+    output::{age, message, one_line_of},
 };
 
 const UNKNOWN: &str = "not known";

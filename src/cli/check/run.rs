@@ -8,13 +8,17 @@ use navarch_proto::{
     timestamp::to_unix_ms,
 };
 
-use super::{fetch, machines::Machines, present, print, report};
+use super::{
+    fetch,
+    machines::Machines,
+    present, print, report,
+    rows::{check_name, members, verdict_counts},
+};
 use crate::{
     duration,
     failure::{Failure, FailureKind},
     invocation::Invocation,
     output::{Progress, Record as _, age, counted, message, message_value, one_line_of},
-    rows::check::{check_name, members, verdict_counts},
     signals,
 };
 

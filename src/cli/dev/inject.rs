@@ -14,7 +14,8 @@ use super::plan::{Plan, ReplicaPlan};
 use crate::{
     failure::{Failure, FailureKind},
     invocation::Invocation,
-    list, status,
+    node::list,
+    status,
 };
 
 /// The default XID to inject: an uncontained memory error, which a GPU reset repairs.

@@ -42,7 +42,7 @@ use tokio_util::sync::CancellationToken;
 
 pub(super) use self::temporary_group::TemporaryGroup;
 use self::{group::Group, plan::Plan, view::View};
-use super::{apply, duration, failure::Failure, invocation::Invocation, signals};
+use super::{config::apply, duration, failure::Failure, invocation::Invocation, signals};
 
 /// Default value of `--data-dir`.
 const DEFAULT_DIRECTORY: &str = "navarch-dev";

@@ -6,7 +6,7 @@ use super::child::ProcessEvent;
 use crate::{
     duration::millis,
     output::Screen,
-    overview::{Overview, node_counts, redundancy_line},
+    status::overview::{Overview, node_counts, redundancy_line},
 };
 
 /// Number of recent messages shown below the live screen.

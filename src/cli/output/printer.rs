@@ -9,7 +9,7 @@ use super::{
     format::Format,
     json::message_value,
     record::Record,
-    table::{self, Screen},
+    table::{self, Screen, one_line_of},
 };
 use crate::failure::Failure;
 
@@ -89,7 +89,7 @@ impl Printer {
 
     /// Prints a warning from the server to stderr, on one line.
     pub(crate) fn warn(&mut self, warning: &str) {
-        self.note(&super::one_line_of(&format!("warning: {warning}")));
+        self.note(&one_line_of(&format!("warning: {warning}")));
     }
 
     /// Returns the selected output format.

@@ -4,21 +4,28 @@
 //! |---|---|
 //! | `start` | starting a rollout, and its plan |
 //! | `status` | one rollout and its nodes, once or until it stops |
+//! | `query` | reading rollouts from the group |
+//! | `rows` | table columns |
 
-mod start;
+mod query;
+pub(crate) mod rows;
+pub(crate) mod start;
 mod status;
 
 use clap::{Args, Subcommand};
-use navarch_client::rpc::{CancelRollout, ListRollouts, PauseRollout, ResumeRollout};
+use navarch_client::rpc::{CancelRollout, PauseRollout, ResumeRollout};
 use navarch_fleet::LIFECYCLE_LEVEL;
 use navarch_proto::api;
 
-pub(crate) use self::start::{plan_text, request_plan};
-use self::{start::StartArguments, status::StatusArguments};
+use self::{
+    query::{list, present},
+    start::{StartArguments, parse_unavailable},
+    status::StatusArguments,
+};
 use super::{
     failure::Failure,
+    group::level,
     invocation::Invocation,
-    level,
     output::{Record as _, message_value, one_line_of},
 };
 
@@ -55,11 +62,6 @@ pub(crate) enum RolloutCommand {
     },
     /// End a rollout; nodes on which the action has not started return to service
     Cancel(Target),
-}
-
-/// Checks the syntax of `--max-unavailable`. The leader converts a percentage to a node count.
-pub(crate) fn parse_unavailable(text: &str) -> Result<String, String> {
-    navarch_config::Amount::parse_unavailable(text).map(|_| text.to_owned())
 }
 
 /// The rollout that a command changes.
@@ -113,21 +115,6 @@ impl RolloutCommand {
         let value = message_value(api::RolloutInfo::MESSAGE, &rollout)?;
         invocation.printer.result(&changed_text(&rollout), &rollout.id, &value)
     }
-}
-
-async fn list(
-    pool: String,
-    all: bool,
-    invocation: &Invocation,
-) -> Result<Vec<api::RolloutInfo>, Failure> {
-    let request = api::ListRolloutsRequest { pool, all };
-    Ok(invocation.call::<ListRollouts>("list the rollouts", request).await?.rollouts)
-}
-
-fn present(rollout: Option<api::RolloutInfo>) -> Result<api::RolloutInfo, Failure> {
-    rollout.ok_or_else(|| {
-        Failure::refused("the server's response does not contain the requested rollout")
-    })
 }
 
 /// Describes what a rollout's new state means for its nodes.

@@ -7,18 +7,18 @@ use navarch_proto::api::{
     ListNodesRequest, NodeStatus, PlannedNode, RolloutInfo, RolloutPlan, StartRolloutRequest,
 };
 
-use super::{parse_unavailable, present, status};
+use super::{query::present, status};
 use crate::{
     confirm::{Confirmation, confirm},
+    cost::rows::dollars,
     duration,
     failure::Failure,
     invocation::Invocation,
+    node::selector::Selectors,
     output::{
         Cell, CellStyle, Column, Format, Record as _, Screen, age::humanize, counted, message,
         message_value, render, render_pairs,
     },
-    rows::dollars,
-    selector::Selectors,
 };
 
 /// Maximum number of nodes listed in the rollout plan that precedes the confirmation prompt.
@@ -115,7 +115,7 @@ impl StartArguments {
             let text = plan_text(&plan, usize::MAX, screen);
             invocation.printer.result(&text, &names.join("\n"), &value)?;
             let nodes: Vec<_> = names.into_iter().map(str::to_owned).collect();
-            crate::occupancy::print_at_stake(&nodes, invocation).await;
+            crate::scheduler::print_at_stake(&nodes, invocation).await;
             message("nothing was changed (--dry-run)");
             return Ok(());
         }
@@ -248,4 +248,9 @@ pub(crate) fn plan_text(plan: &RolloutPlan, limit: usize, screen: Screen) -> Str
         plan.notes.iter().map(|note| ("Note", Cell::styled(note.as_str(), CellStyle::Warning))),
     );
     format!("{text}\n\n{}", render_pairs(&pairs, screen))
+}
+
+/// Checks the syntax of `--max-unavailable`. The leader converts a percentage to a node count.
+pub(crate) fn parse_unavailable(text: &str) -> Result<String, String> {
+    navarch_config::Amount::parse_unavailable(text).map(|_| text.to_owned())
 }

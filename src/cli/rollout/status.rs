@@ -5,7 +5,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 use navarch_client::{Client, rpc::GetRollout};
 use navarch_proto::api::{GetRolloutRequest, RolloutInfo};
 
-use super::{list, present};
+use super::query::{list, present};
 use crate::{
     failure::{Failure, FailureKind},
     invocation::Invocation,

@@ -1,7 +1,7 @@
 use clap::{Args, ValueEnum};
 use navarch_topology::{Member, NodeNames, slurm_block, slurm_tree};
 
-use super::some_of;
+use super::nodes::{self, some_of};
 use crate::{
     failure::Failure,
     invocation::Invocation,
@@ -44,7 +44,7 @@ impl ExportArguments {
             return Err(Failure::usage("the slurm-tree format does not support block sizes")
                 .help("remove --block-sizes, or use --format slurm-block"));
         }
-        let nodes = super::nodes(pool, invocation).await?;
+        let nodes = nodes::fetch(pool, invocation).await?;
         let members: Vec<_> = nodes.iter().map(Member::from).collect();
         let names = match self.names {
             NamesChoice::Hostname => NodeNames::HostName,

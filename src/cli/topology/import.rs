@@ -8,12 +8,13 @@ use navarch_proto::api::{ImportTopologyRequest, NodeInfo, import_topology_reques
 use navarch_topology::{Listing, MatchedBy, Member, Placement, Unmatched};
 use serde::Serialize;
 
+use super::nodes;
 use crate::{
+    blocking::blocking,
     failure::Failure,
     file_argument::read_limited,
     invocation::Invocation,
     output::{Cell, CellStyle, Column, Format, Printer, counted, render},
-    snapshot::blocking,
 };
 
 const LISTING_LIMIT: FileLimit = FileLimit::mib(256, "import one InfiniBand fabric at a time");
@@ -74,7 +75,7 @@ impl ImportArguments {
     pub(super) async fn run(self, pool: &str, invocation: &mut Invocation) -> Result<(), Failure> {
         let Self { file, dry_run } = self;
         let listing = blocking(move || read(&file)).await?;
-        let nodes = super::nodes(pool, invocation).await?;
+        let nodes = nodes::fetch(pool, invocation).await?;
         let import = listing.locate(&nodes.iter().map(Member::from).collect::<Vec<_>>());
         let rows: Vec<_> = nodes.iter().zip(import.nodes).map(NodeRow::new).collect();
         let entries: Vec<_> = rows.iter().filter_map(NodeRow::entry).collect();

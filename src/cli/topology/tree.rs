@@ -6,7 +6,7 @@ use navarch_proto::api::{BreakerInfo, ListBreakersRequest, NodeInfo, NodeStatus}
 use navarch_topology::{Branch, Member};
 use serde::Serialize;
 
-use super::some_of;
+use super::nodes::{self, some_of};
 use crate::{
     failure::Failure,
     invocation::Invocation,
@@ -53,7 +53,7 @@ struct Row<'a> {
 }
 
 pub(super) async fn show(pool: &str, invocation: &mut Invocation) -> Result<(), Failure> {
-    let nodes = super::nodes(pool, invocation).await?;
+    let nodes = nodes::fetch(pool, invocation).await?;
     // Nodes in an unreachable failure domain keep their status, so only the domain's circuit
     // breaker shows the outage.
     let breakers = invocation.call::<ListBreakers>("list the breakers", ListBreakersRequest {});

@@ -101,9 +101,13 @@ async fn quarantine(cli: &Cli<'_>, group: &Group) {
     cli.shows(&format!("gpu history {gpu}"), quarantined).await;
     let line = format!("gpu forgive {gpu} --reason reseated");
     cli.removes(&line, "gpu list", json!([{"uuid": gpu}])).await;
-    let id = text(&cli.output("list --pool a --status active").await, "/0/node_id");
-    let reset = json!([{"kind": "node-secret-reset"}]);
-    cli.causes(&format!("node reset {id}"), &format!("events --subject node/{id}"), reset).await;
+    let nodes = cli.output("list --pool a --status active").await;
+    for (index, verb) in ["reset-secret", "reset"].into_iter().enumerate() {
+        let id = text(&nodes, &format!("/{index}/node_id"));
+        let (line, probe) = (format!("node {verb} {id}"), format!("events --subject node/{id}"));
+        let output = cli.causes(&line, &probe, json!([{"kind": "node-secret-reset"}])).await;
+        assert_eq!(output, json!({"node_id": id}));
+    }
 }
 
 async fn pools(cli: &Cli<'_>, group: &Group) {
@@ -138,7 +142,9 @@ async fn reports(cli: &Cli<'_>) {
     cli.shows("status", json!({"pools": [{"name": "a", "running": 3}]})).await;
     cli.shows("top --once", json!("jobs")).await;
     cli.shows("cost", json!({"costs": [{"name": "jobs", "machines": 1}]})).await;
-    cli.shows("drift --pool jobs", json!([{"component": "driver", "share": "all"}])).await;
+    let drivers = json!([{"component": "driver", "share": "all"}]);
+    let versions = cli.shows("versions --pool jobs", drivers.clone()).await;
+    assert_eq!(cli.shows("drift --pool jobs", drivers).await, versions);
     cli.shows("agent check --fake-gpus 2 --expect driver=*", json!({"status": "ok"})).await;
     let paused = json!([{"kind": "pool-paused", "subject": "pool/a"}]);
     cli.shows("events --kind pool-paused", paused.clone()).await;

@@ -1,0 +1,40 @@
+//! The load generators and in-process benchmarks of `navarch bench`.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `writes`, `heartbeats`, `reads`, `commands`, `reports` | load generators |
+//! | `faults` | GPU faults injected into the agents' kernel logs |
+//! | `policy` | in-process health policy evaluation |
+//! | `controllers` | in-process passes of the leader's controllers |
+//! | `credentials` | in-process verification of node secrets |
+//! | `target`, `load` | the group under load; closed-loop and open-loop request drivers |
+//! | `measure`, `histogram`, `report` | recording results in bounded memory |
+
+mod commands;
+pub mod controllers;
+mod credentials;
+mod error;
+mod faults;
+mod heartbeats;
+mod histogram;
+mod load;
+mod measure;
+pub mod policy;
+mod reads;
+mod report;
+mod reports;
+mod target;
+mod writes;
+
+pub use self::{
+    commands::Commands,
+    credentials::verification_ns,
+    error::Error,
+    faults::Faults,
+    heartbeats::Heartbeats,
+    reads::Reads,
+    report::{Latency, Outcome, Report},
+    reports::Reports,
+    target::{Console, ProgressLine, Target},
+    writes::Writes,
+};

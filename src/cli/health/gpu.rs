@@ -1,0 +1,70 @@
+use clap::Subcommand;
+use navarch_client::rpc::{ForgiveGpu, GetGpuHistory, ListGivenUpGpus};
+use navarch_proto::api;
+
+use crate::{
+    failure::Failure,
+    invocation::Invocation,
+    output::{message, message_value},
+};
+
+/// `navarch gpu ...`
+#[derive(Clone, Debug, Subcommand)]
+pub(crate) enum GpuCommand {
+    /// List quarantined GPUs; machines that contain one are rejected for a week
+    List,
+    /// Show a GPU's incidents of the last 90 days, across all machines
+    History {
+        /// GPU UUID, or a node ID to show the node's incidents that identify no GPU
+        uuid: String,
+    },
+    /// Release a GPU from quarantine, after a repair or a false alarm
+    #[command(visible_alias = "release")]
+    Forgive {
+        /// GPU UUID
+        uuid: String,
+        /// Reason to record in the event log
+        #[arg(long)]
+        reason: String,
+    },
+}
+
+impl GpuCommand {
+    pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
+        match self {
+            Self::List => {
+                let what = "list the quarantined GPUs";
+                let request = api::ListGivenUpGpusRequest {};
+                let answer = invocation.call::<ListGivenUpGpus>(what, request).await?;
+                invocation.printer.list(&answer.gpus, "no quarantined GPUs")
+            }
+            Self::History { uuid } => {
+                let what = format!("show the history of GPU {uuid}");
+                let request = api::GetGpuHistoryRequest { gpu: uuid.clone() };
+                let answer = invocation.call::<GetGpuHistory>(&what, request).await?;
+                invocation.printer.list(&answer.incidents, "no incidents in the last 90 days")?;
+                if !answer.node_id.is_empty() {
+                    message(&format!("GPU {uuid} is in node {}", answer.node_id));
+                }
+                if answer.quarantined_until.is_some() {
+                    message(
+                        "the GPU is quarantined; run `navarch gpu list` for the reason and \
+                         expiry time",
+                    );
+                }
+                Ok(())
+            }
+            Self::Forgive { uuid, reason } => {
+                let what = format!("release GPU {uuid}");
+                let request = api::ForgiveGpuRequest { uuid: uuid.clone(), reason };
+                let answer = invocation.call::<ForgiveGpu>(&what, request).await?;
+                let value = message_value("navarch.ForgiveGpuResponse", &answer)?;
+                let text = format!(
+                    "GPU {uuid} is released from quarantine; if the GPU caused launches at its \
+                     provider to be paused, that pause expires automatically"
+                );
+                invocation.printer.result(&text, &uuid, &value)
+            }
+        }
+    }
+}

@@ -1,0 +1,96 @@
+//! Output about nodes in maintenance and blocked operations.
+
+use navarch_fleet::LIFECYCLE_LEVEL;
+use navarch_proto::api::{GetFleetStatusResponse, MaintenanceInfo};
+
+use crate::{
+    cost::rows::dollars,
+    group::level,
+    invocation::Invocation,
+    output::{Cell, CellStyle, Format, age, message},
+};
+
+/// Prints to stderr that `count` cordoned or drained nodes are in maintenance (exempt from
+/// automatic repair), if the feature level supports that. Also warns if the scheduler will not be
+/// notified of the cordon or drain.
+pub(crate) async fn note(count: usize, invocation: &Invocation) {
+    if count > 0 {
+        crate::operation::suspension::warn(invocation).await;
+    }
+    let shows_text = matches!(invocation.printer.format(), Format::Table | Format::Wide);
+    if count > 0 && shows_text && level::is_reached(LIFECYCLE_LEVEL, invocation).await {
+        let (subject, object) =
+            if count == 1 { ("the node is", "it") } else { ("the nodes are", "them") };
+        message(&format!(
+            "{subject} in maintenance: Navarch does not repair or replace {object} on its own; \
+             `navarch explain node ID` shows for how long"
+        ));
+    }
+}
+
+/// Returns the status lines for blocked operations, rollouts, and maintenance that has lasted over a
+/// day.
+pub(crate) fn lines(fleet: &GetFleetStatusResponse, now_ms: u64) -> Vec<(&'static str, Cell)> {
+    let more = |count: u32, listed: usize| {
+        Some((count as usize).saturating_sub(listed)).filter(|more| *more > 0)
+    };
+    let blocked = fleet
+        .blocked_operations
+        .iter()
+        .map(|one| format!("{} on node {} at {}: {}", one.id, one.node_id, one.step, one.message));
+    let unlisted = more(fleet.blocked_operation_count, fleet.blocked_operations.len());
+    let blocked =
+        blocked.chain(unlisted.map(|more| format!("{more} more; see `navarch operation list`")));
+    let held = fleet.long_maintenance.iter().map(|one| held(one, now_ms));
+    let unlisted = more(fleet.long_maintenance_count, fleet.long_maintenance.len());
+    let held = held.chain(unlisted.map(|more| format!("{more} more nodes for over 24h")));
+    let blocked = blocked.map(|text| ("Blocked", Cell::styled(text, CellStyle::Bad)));
+    blocked
+        .chain(fleet.rollouts.iter().map(|one| ("Rollout", crate::rollout::rows::line(one))))
+        .chain(held.map(|text| ("Maintenance", Cell::styled(text, CellStyle::Warning))))
+        .collect()
+}
+
+fn held(info: &MaintenanceInfo, now_ms: u64) -> String {
+    let hold = info.hold.clone().unwrap_or_default();
+    let owner = if hold.name.is_empty() { "the scheduler's administrator" } else { &hold.name };
+    let up_to = if info.is_upper_bound { "up to " } else { "" };
+    let cost = info
+        .dollars
+        .map_or("cost unknown".to_owned(), |cost| format!("{up_to}{} so far", dollars(cost)));
+    let separator = if hold.reason.is_empty() { "" } else { ": " };
+    let lasted = age::age(hold.since.as_ref(), now_ms);
+    format!("node {} for {lasted} ({cost}), by {owner}{separator}{}", info.node_id, hold.reason)
+}
+
+#[cfg(test)]
+mod tests {
+    use navarch_proto::api::NodeHold;
+
+    use super::*;
+
+    #[test]
+    fn status_shows_the_cost_of_nodes_in_maintenance_over_24_hours_and_how_many_are_omitted() {
+        let since = Some(prost_types::Timestamp::default());
+        let hold = Some(NodeHold { name: "ada".to_owned(), since, ..NodeHold::default() });
+        let info = |dollars| MaintenanceInfo {
+            node_id: "n".to_owned(),
+            hold: hold.clone(),
+            dollars,
+            is_upper_bound: false,
+        };
+        let fleet = GetFleetStatusResponse {
+            long_maintenance: vec![info(Some(1_200.0)), info(None)],
+            long_maintenance_count: 5,
+            ..GetFleetStatusResponse::default()
+        };
+        let lines = lines(&fleet, 30 * 3_600_000);
+        let texts: Vec<_> = lines.iter().map(|(_, cell)| cell.text()).collect();
+        let expected = [
+            "node n for 30h ($1,200.00 so far), by ada",
+            "node n for 30h (cost unknown), by ada",
+            "3 more nodes for over 24h",
+        ];
+        assert_eq!(texts, expected);
+    }
+}

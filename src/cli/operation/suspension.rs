@@ -1,0 +1,45 @@
+//! Detects whether the group has stopped acting on machines and schedulers, so that a command does
+//! not report an effect that will not happen.
+
+use navarch_client::rpc::GetFleetStatus;
+use navarch_proto::api;
+
+use crate::{invocation::Invocation, output::message};
+
+/// Why a replica group has stopped acting on the fleet: it is paused after a snapshot restore, or a
+/// restored group has taken over.
+pub(crate) struct Suspension {
+    pub(crate) cause: &'static str,
+    /// What the operator can do about the suspension.
+    pub(crate) end: &'static str,
+}
+
+impl Suspension {
+    /// Reads why the replica group has stopped acting on the fleet. Returns `None` if it has not
+    /// stopped, or if its status cannot be read.
+    pub(crate) async fn read(invocation: &Invocation) -> Option<Self> {
+        let request = api::GetFleetStatusRequest::default();
+        let status = invocation.call::<GetFleetStatus>("read the status", request).await.ok()?;
+        if !status.superseded.is_empty() {
+            let cause = "a group that was restored from a snapshot has taken over the fleet";
+            return Some(Self {
+                cause,
+                end: "send the command to the restored replica group with --server",
+            });
+        }
+        status.adopt_mode.map(|_| Self {
+            cause: "the fleet is in adopt mode after a snapshot restore",
+            end: "`navarch snapshot end-adoption` ends that mode",
+        })
+    }
+}
+
+/// Warns on stderr if a cordon, drain or uncordon is recorded but cannot reach a scheduler.
+pub(crate) async fn warn(invocation: &Invocation) {
+    if let Some(Suspension { cause, end }) = Suspension::read(invocation).await {
+        message(&format!(
+            "warning: this change is not applied in Slurm or Kubernetes now, because {cause}; \
+             {end}. A webhook may still be called"
+        ));
+    }
+}

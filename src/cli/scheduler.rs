@@ -1,0 +1,51 @@
+//! Asks the leader whether nodes have work.
+
+use navarch_client::rpc::GetOccupancy;
+use navarch_proto::api::{GetOccupancyRequest, NodeOccupancy};
+use tonic::Code;
+
+use super::{
+    failure::Failure,
+    invocation::Invocation,
+    output::{message, one_line_of},
+};
+
+/// The maximum number of nodes per request.
+const BATCH: usize = 10_000;
+/// The maximum number of nodes whose work a dry run prints.
+const MAX_LINES: usize = 20;
+
+/// Returns the occupancy of `nodes`, or `None` if the leader is of a release before 0.4.0.
+pub(crate) async fn occupancy(
+    nodes: &[String],
+    invocation: &Invocation,
+) -> Result<Option<Vec<NodeOccupancy>>, Failure> {
+    let (client, mut all) = (invocation.client()?, Vec::new());
+    for batch in nodes.chunks(BATCH) {
+        let request = GetOccupancyRequest { node_ids: batch.to_vec() };
+        match client.call::<GetOccupancy>(request, &invocation.call_options()).await {
+            Ok(answer) => all.extend(answer.message.nodes),
+            Err(error) if error.code() == Code::Unimplemented => return Ok(None),
+            Err(error) => return Err(Failure::from_call("read the nodes' jobs", &error)),
+        }
+    }
+    Ok(Some(all))
+}
+
+/// Prints the jobs that a command would wait for or end.
+pub(crate) async fn print_at_stake(nodes: &[String], invocation: &Invocation) {
+    let Ok(Some(all)) = occupancy(nodes, invocation).await else {
+        return message("the leader did not report which jobs are on the nodes");
+    };
+    let line = |NodeOccupancy { node_id, state, message, .. }: &NodeOccupancy| match state.as_str()
+    {
+        "busy" => Some(format!("node {node_id} is running {message}")),
+        "unknown" => Some(format!("node {node_id} may be running jobs: {message}")),
+        _ => None,
+    };
+    let lines: Vec<String> = all.iter().filter_map(line).collect();
+    lines.iter().take(MAX_LINES).for_each(|line| message(&one_line_of(line)));
+    if lines.len() > MAX_LINES {
+        message(&format!("{} more nodes may be running jobs", lines.len() - MAX_LINES));
+    }
+}

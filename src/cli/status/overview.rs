@@ -1,0 +1,310 @@
+use std::collections::{BTreeSet, HashMap};
+
+use navarch_api::redundancy::{Outlook, Redundancy, problems};
+use navarch_proto::api::{self, ControllerReport, ReplicaInfo};
+
+use crate::{
+    choices::short,
+    failure::{Failure, FailureKind},
+    group::backup,
+    operation::maintenance,
+    output::{Cell, CellStyle, Column, Record, Screen, age, render, render_pairs},
+};
+
+const CONTROLLER_COLUMNS: [Column; 6] = [
+    Column::always("Controller"),
+    Column::always("Finished"),
+    Column::wide("Took"),
+    Column::always("Steps"),
+    Column::always("Failed"),
+    Column::always("Summary"),
+];
+
+/// The data for the status screen: the fleet and the replica group.
+#[derive(Clone, Debug, Default)]
+pub(crate) struct Overview {
+    pub(crate) fleet: api::GetFleetStatusResponse,
+    pub(crate) group: api::ListReplicasResponse,
+}
+
+impl Overview {
+    pub(crate) fn leader(&self) -> Option<&ReplicaInfo> {
+        let id = self.group.leader_id;
+        self.group.replicas.iter().find(|replica| id != 0 && replica.id == id)
+    }
+
+    pub(crate) fn leader_name(&self) -> Option<&str> {
+        self.leader().map(|leader| leader.name.as_str())
+    }
+
+    /// Fails if the group cannot commit writes, so that scripts can detect the outage.
+    pub(crate) fn require_majority(&self) -> Result<(), Failure> {
+        let redundancy = Redundancy::of(&self.group);
+        let (message, help) = match redundancy.outlook() {
+            Outlook::Tolerates(_) | Outlook::Unknown => return Ok(()),
+            Outlook::NoMajority => (
+                redundancy.to_string(),
+                "start the replicas that are down; see \"The majority is lost\" in \
+                 docs/runbook.md",
+            ),
+            Outlook::NoHealthyMajority => {
+                (redundancy.to_string(), "see \"A replica is unhealthy\" in docs/runbook.md")
+            }
+            Outlook::NoLeader => (
+                "the responding replica has no known leader, so its writes fail".to_owned(),
+                "query the other replicas, and start those that are down; see \"The majority is \
+                 lost\" in docs/runbook.md",
+            ),
+        };
+        Err(Failure::new(FailureKind::Unreachable, message).help(help))
+    }
+
+    pub(crate) fn render(&self, now_ms: u64, wide: bool, screen: Screen) -> String {
+        let summary = [self.summary(now_ms), maintenance::lines(&self.fleet, now_ms)].concat();
+        let mut parts = vec![render_pairs(&summary, screen)];
+        parts.extend(section(&self.group.replicas, now_ms, wide, screen));
+        parts.extend(section(&self.fleet.pools, now_ms, wide, screen));
+        parts.extend(controllers(&self.fleet.controllers, now_ms, wide, screen));
+        if !self.fleet.unhealthy_nodes.is_empty() {
+            parts.push("Nodes that need attention".to_owned());
+            parts.extend(section(&self.fleet.unhealthy_nodes, now_ms, wide, screen));
+            // The reasons why nodes are unhealthy get their own list, except with `-o wide`, whose
+            // table has a column for them.
+            parts.extend(self.causes(screen).filter(|_| !wide));
+        }
+        parts.join("\n\n")
+    }
+
+    /// Returns why the first few unhealthy nodes are unhealthy.
+    fn causes(&self, screen: Screen) -> Option<String> {
+        let nodes = self.fleet.unhealthy_nodes.iter();
+        let nodes = nodes.filter(|node| !node.health_rule.is_empty() && !node.reason.is_empty());
+        let causes: Vec<_> = nodes
+            .take(5)
+            .map(|node| (node.node_id.as_str(), Cell::from(node.reason.as_str())))
+            .collect();
+        (!causes.is_empty()).then(|| render_pairs(&causes, screen))
+    }
+
+    fn summary(&self, now_ms: u64) -> Vec<(&'static str, Cell)> {
+        let fleet = &self.fleet;
+        let mut pairs = vec![
+            ("Leader", self.leader_line()),
+            ("Voters", self.voters_line()),
+            ("Redundancy", redundancy_line(&self.group)),
+            ("Nodes", node_counts(fleet).into()),
+            ("Instances", counts(&fleet.instances_by_state, "INSTANCE_STATE").into()),
+            ("Breakers", breakers(&fleet.breakers)),
+            ("Level", self.level_line()),
+            ("Cluster", fleet.cluster_id.as_str().into()),
+            ("State", format!("index {}", fleet.applied_index).into()),
+        ];
+        if fleet.single_replica_nodes > 0 && self.group.replicas.len() > 1 {
+            pairs.push(("Agents", single_replica(fleet)));
+        }
+        if !self.group.timing_warning.is_empty() {
+            let warning = self.group.timing_warning.as_str();
+            pairs.push(("Timings", Cell::styled(warning, CellStyle::Warning)));
+        }
+        for (label, warnings) in [
+            ("Replicas", &problems(&self.group)),
+            ("Clocks", &self.group.clock_warnings),
+            ("Providers", &fleet.provider_warnings),
+            ("Costs", &fleet.cost_warnings),
+            ("Security", &fleet.weaknesses),
+        ] {
+            for warning in warnings {
+                pairs.push((label, Cell::styled(warning.clone(), CellStyle::Warning)));
+            }
+        }
+        if !fleet.duplicate_node_ids.is_empty() {
+            let text = format!(
+                "{}: a second machine tried to register with this ID and was rejected; give each \
+                 machine a unique --node-id",
+                fleet.duplicate_node_ids.join(", ")
+            );
+            pairs.push(("Duplicate ids", Cell::styled(text, CellStyle::Bad)));
+        }
+        if let Some(status) = &fleet.backup {
+            pairs.push(("Backup", backup::line(status, now_ms)));
+        }
+        if !fleet.failing_rules.is_empty() {
+            let cell = Cell::styled(fleet.failing_rules.join("; "), CellStyle::Bad);
+            pairs.push(("Failing rules", cell));
+        }
+        if !fleet.superseded.is_empty() {
+            pairs.insert(0, ("Stopped", Cell::styled(fleet.superseded.as_str(), CellStyle::Bad)));
+        }
+        if let Some(mode) = &fleet.adopt_mode {
+            pairs.insert(0, ("Adopt mode", adopt_mode_line(mode)));
+        }
+        pairs
+    }
+
+    fn leader_line(&self) -> Cell {
+        match self.leader() {
+            Some(leader) => {
+                let text = format!(
+                    "{} (term {}, session {})",
+                    leader.name, leader.term, self.fleet.session
+                );
+                Cell::styled(text, CellStyle::Good)
+            }
+            None => Cell::styled("none", CellStyle::Bad),
+        }
+    }
+
+    /// Formats the group's feature level, and lists the replicas' versions if they differ.
+    fn level_line(&self) -> Cell {
+        let builds: BTreeSet<_> = self.group.replicas.iter().map(|one| &*one.version).collect();
+        let builds: Vec<_> = builds.into_iter().filter(|version| !version.is_empty()).collect();
+        let level = self.fleet.level;
+        match builds.as_slice() {
+            [_, _, ..] => {
+                let text = format!("{level} (replicas run versions {})", builds.join(" and "));
+                Cell::styled(text, CellStyle::Warning)
+            }
+            _ => level.to_string().into(),
+        }
+    }
+
+    fn voters_line(&self) -> Cell {
+        let redundancy = Redundancy::of(&self.group);
+        let (voters, needed) = (redundancy.voters(), redundancy.needed());
+        let text = match redundancy.reachable() {
+            Some(reachable) => format!("{reachable} of {voters} reachable, {needed} needed"),
+            None => {
+                format!(
+                    "{voters}, {needed} needed for a majority; only the leader knows how many \
+                     are reachable"
+                )
+            }
+        };
+        Cell::styled(text, style(redundancy))
+    }
+}
+
+/// Formats which voters are not live and how many more failures the group tolerates.
+pub(crate) fn redundancy_line(group: &api::ListReplicasResponse) -> Cell {
+    let redundancy = Redundancy::of(group);
+    Cell::styled(redundancy.to_string(), style(redundancy))
+}
+
+fn style(redundancy: Redundancy<'_>) -> CellStyle {
+    match (redundancy.is_complete(), redundancy.is_critical()) {
+        (true, _) => CellStyle::Good,
+        (false, true) => CellStyle::Bad,
+        (false, false) => CellStyle::Warning,
+    }
+}
+
+/// Formats the node counts. Drained nodes are shown separately, although their API status is still
+/// `draining`.
+pub(crate) fn node_counts(fleet: &api::GetFleetStatusResponse) -> String {
+    let mut nodes = fleet.nodes_by_status.clone();
+    if let Some(draining) = nodes.get_mut(api::NodeStatus::Draining.as_str_name()) {
+        *draining = draining.saturating_sub(fleet.drained_nodes);
+    }
+    nodes.insert("NODE_STATUS_DRAINED".to_owned(), fleet.drained_nodes);
+    counts(&nodes, "NODE_STATUS")
+}
+
+/// Formats counts by status, such as `16 (15 active, 1 unhealthy)`. Zero counts are omitted.
+pub(crate) fn counts(counts: &HashMap<String, u32>, prefix: &str) -> String {
+    let mut known: Vec<_> = counts.iter().filter(|(_, count)| **count > 0).collect();
+    if known.is_empty() {
+        return "0".to_owned();
+    }
+    known.sort_by_key(|(name, count)| (std::cmp::Reverse(**count), name.as_str()));
+    let total: u64 = known.iter().map(|(_, count)| u64::from(**count)).sum();
+    let parts: Vec<_> = known
+        .iter()
+        .map(|(name, count)| format!("{count} {}", short(&name.to_uppercase(), prefix)))
+        .collect();
+    format!("{total} ({})", parts.join(", "))
+}
+
+fn breakers(breakers: &[String]) -> Cell {
+    if breakers.is_empty() {
+        return "none".into();
+    }
+    Cell::styled(breakers.join("; "), CellStyle::Bad)
+}
+
+/// Formats the warning about agents that have the address of only one replica.
+fn single_replica(fleet: &api::GetFleetStatusResponse) -> Cell {
+    let count = fleet.single_replica_nodes;
+    let named = &fleet.single_replica_node_ids;
+    let more = if count as usize > named.len() { ", ..." } else { "" };
+    let subject = if count == 1 { "agent knows" } else { "agents know" };
+    let text = format!(
+        "{count} {subject} only one replica and would be disconnected if it fails ({}{more}); \
+         give each agent the addresses of all replicas, or a DNS name that resolves to all",
+        named.join(", ").replace(navarch_outbound::is_unprintable, " ")
+    );
+    Cell::styled(text, CellStyle::Warning)
+}
+
+/// Formats the notice that launches and terminations are paused after a snapshot restore (adopt
+/// mode).
+fn adopt_mode_line(mode: &api::AdoptMode) -> Cell {
+    let mut text = format!(
+        "launches, terminations, scaling and changes in Slurm and Kubernetes are paused because the fleet was restored from a \
+         snapshot (index {}); {} machines adopted",
+        mode.snapshot_index, mode.adopted
+    );
+    if mode.unknown_agents > 0 {
+        let ids = mode.unknown_agent_ids.join(", ");
+        text.push_str(&format!(
+            "; {} unregistered agents are sending heartbeats ({ids})",
+            mode.unknown_agents
+        ));
+    }
+    text.push_str("; run `navarch snapshot end-adoption` to resume");
+    Cell::styled(text, CellStyle::Warning)
+}
+
+fn section<R: Record>(records: &[R], now_ms: u64, wide: bool, screen: Screen) -> Option<String> {
+    if records.is_empty() {
+        return None;
+    }
+    let rows: Vec<_> = records.iter().map(|record| record.cells(now_ms)).collect();
+    Some(render(R::COLUMNS, &rows, wide, screen))
+}
+
+fn controllers(
+    reports: &[ControllerReport],
+    now_ms: u64,
+    wide: bool,
+    screen: Screen,
+) -> Option<String> {
+    // Only the wide format lists idle controllers.
+    let reports: Vec<_> = reports
+        .iter()
+        .filter(|one| wide || one.steps > 0 || one.failed > 0 || !one.summary.is_empty())
+        .collect();
+    if reports.is_empty() {
+        return None;
+    }
+    let rows: Vec<Vec<Cell>> = reports
+        .iter()
+        .map(|report| {
+            let style = if report.failed == 0 { CellStyle::Plain } else { CellStyle::Bad };
+            let summary =
+                if report.last_error.is_empty() { &report.summary } else { &report.last_error };
+            vec![
+                report.controller.as_str().into(),
+                age::age(report.finished_at.as_ref(), now_ms).into(),
+                format!("{}us", report.duration_us).into(),
+                report.steps.to_string().into(),
+                Cell::styled(report.failed.to_string(), style),
+                Cell::styled(summary.as_str(), style),
+            ]
+        })
+        .collect();
+    Some(render(&CONTROLLER_COLUMNS, &rows, wide, screen))
+}
+
+#[cfg(test)]
+#[path = "overview_test.rs"]
+mod tests;

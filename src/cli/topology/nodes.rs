@@ -1,0 +1,25 @@
+use navarch_client::rpc::GetPool;
+use navarch_proto::api::{GetPoolRequest, ListNodesRequest, NodeInfo, NodeStatus};
+
+use crate::{failure::Failure, invocation::Invocation, node::list};
+
+/// Fetches the nodes that are not terminated. An empty `pool` selects all pools.
+pub(super) async fn fetch(pool: &str, invocation: &Invocation) -> Result<Vec<NodeInfo>, Failure> {
+    let request = ListNodesRequest { pool: pool.to_owned(), ..Default::default() };
+    let mut nodes = list::nodes(request, invocation).await?;
+    if nodes.is_empty() && !pool.is_empty() {
+        let request = GetPoolRequest { name: pool.to_owned() };
+        invocation.call::<GetPool>("get the pool", request).await?;
+    }
+    nodes.retain(|node| node.status() != NodeStatus::Terminated);
+    Ok(nodes)
+}
+
+/// Joins the first `most` names, and counts the others.
+pub(super) fn some_of(names: &[impl AsRef<str>], most: usize) -> String {
+    let named: Vec<_> = names.iter().take(most).map(AsRef::as_ref).collect();
+    match names.len() - named.len() {
+        0 => named.join(", "),
+        more => format!("{} and {more} more", named.join(", ")),
+    }
+}
