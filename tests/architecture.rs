@@ -96,8 +96,7 @@ const BASE: [&str; 3] = ["fleet", "host", "proto"];
 /// dependencies.
 const ALLOWED_AT_THE_BOTTOM: &[(&str, &[&str])] = &[
     ("cluster", &["host", "proto"]),
-    ("fleet", &["proto", "wording"]),
-    ("fleet-tests", &[]),
+    ("fleet", &["proto"]),
     ("fuzz", &["host"]),
     ("host", &[]),
     ("nvml-fabric", &[]),
@@ -105,7 +104,6 @@ const ALLOWED_AT_THE_BOTTOM: &[(&str, &[&str])] = &[
     ("proto", &[]),
     ("scheduler", &["host", "outbound", "proto"]),
     ("testing", &["proto"]),
-    ("wording", &[]),
 ];
 
 /// Libraries that only some crates may use, so that their types do not spread.

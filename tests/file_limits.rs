@@ -39,6 +39,7 @@ const READ_NO_USER_FILES: [&str; 16] = [
     "src/cli/dev/inject.rs",
     "src/cli/dev/plan.rs",
     "src/fake_cloud/http/ledger_stream.rs",
+    "src/fleet/examples/year.rs",
 ];
 
 /// Builds a command that runs in `folder`, which is also its configuration home.

@@ -7,7 +7,7 @@ cd "$(dirname "$0")/.."
 export NAVARCH_FUZZ_CASES=${1:-20000}
 export NAVARCH_FUZZ_SEED=${NAVARCH_FUZZ_SEED:-$(od -An -N4 -tu4 /dev/urandom | tr -d ' ')}
 echo "NAVARCH_FUZZ_CASES=$NAVARCH_FUZZ_CASES NAVARCH_FUZZ_SEED=$NAVARCH_FUZZ_SEED"
-cargo test --quiet --workspace --locked --no-fail-fast --lib --test navarch -- fuzz_ --nocapture
+cargo test --quiet --workspace --locked --no-fail-fast --lib --test fleet --test navarch -- fuzz_ --nocapture
 # Run the fleet's property tests with the same seed.
 PROPTEST_RNG_SEED=$NAVARCH_FUZZ_SEED PROPTEST_CASES=$((NAVARCH_FUZZ_CASES / 10)) \
-    cargo test --quiet --workspace --locked --lib -- random_proposal_sequences_keep_invariants
+    cargo test --quiet --workspace --locked --test fleet -- random_proposal_sequences_keep_invariants

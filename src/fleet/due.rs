@@ -1,10 +1,11 @@
 //! Computes when the leader must next expire node commands or delete old records.
 
 use crate::{
-    feature::Feature,
-    lifecycle::Cause,
+    compat::feature::Feature,
     limits::{LONGEST_BACKOFF_MS, RETAIN_COMMANDS_MS, RETAIN_RULE_REMARKS_MS},
-    model::{Liveness, Node, PoolMetrics},
+    node::{liveness::Liveness, model::Node},
+    operation::model::Cause,
+    pool::metrics::PoolMetrics,
     state::FleetState,
     time::LogTime,
 };
@@ -56,20 +57,12 @@ impl FleetState {
             || (self.supports(Feature::LastingHolds) && node.must_stay_out());
         (!is_kept).then(|| loss.at.plus_ms(self.settings.retain_terminated_ms))
     }
-
-    /// Returns whether `DropExpired` would delete a node's cordon or fault at the time `at`, as it
-    /// does below the level of [`Feature::LastingHolds`].
-    #[doc(hidden)]
-    pub fn would_drop_hold(&self, at: LogTime) -> bool {
-        let mut held = self.nodes.inactive().filter(|node| node.must_stay_out());
-        held.any(|node| self.drop_time(node).is_some_and(|due| due <= at))
-    }
 }
 
 impl Node {
     /// Returns whether the node has an operator's cordon, drain or repair, or a fault that was not
     /// repaired. Without its record, the node would return to service.
-    fn must_stay_out(&self) -> bool {
+    pub(crate) fn must_stay_out(&self) -> bool {
         self.operator_hold().is_some()
             || self.operation().is_some_and(|one| one.cause == Cause::Operator)
             || self.faults().next().is_some()

@@ -1,4 +1,4 @@
-//! Helpers that inspect private state. They are public only for the tests in `tests/fleet`.
+//! Helpers that inspect private state. They are public only for this crate's integration tests.
 
 use crate::{
     idempotency_table::IdempotencyTable, journal::Journal, state::FleetState, time::LogTime,

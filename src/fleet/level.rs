@@ -11,7 +11,7 @@ use navarch_proto::fleet::{
     ProviderSpec, RecordVerdict, RegisterNode, Witness, autoscaling::Strategy, proposal::Kind,
 };
 
-use crate::machine_settings::LAUNCH_OPTIONS;
+use crate::instance::machine_settings::LAUNCH_OPTIONS;
 
 use crate::state::FleetState;
 

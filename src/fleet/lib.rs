@@ -3,150 +3,159 @@
 //! This crate uses no clock, randomness, files or tasks. Time, ids and verdicts arrive in the log
 //! entry, so every replica computes the same state from the same log.
 //!
+//! Each domain, such as `node`, `operation` or `rollout`, has a folder, in which these names recur:
+//!
+//! | name | contents |
+//! |---|---|
+//! | `model` | the main record and its transitions |
+//! | `table` | the records with their indexes; a record changes only through its table |
+//! | `apply` | validation and application of proposals |
+//! | `queries` | read-only methods of [`FleetState`] |
+//! | `wire` | conversion to API messages |
+//! | `codec` | conversion to and from snapshot records |
+//!
+//! All domains share these modules:
+//!
 //! | module | contents |
 //! |---|---|
-//! | `state` | [`FleetState`], the replicated state, and `apply`, the only way to change it |
-//! | `view` | read-only queries |
-//! | `tokens` | API token queries |
-//! | `prices`, `spending` | prices and costs of instances |
-//! | `breakers` | breaker queries and their API form |
-//! | `location`, `outages` | switch paths and NVLink domains; nodes that fail with their domain |
-//! | `track_record` | counts of each node's repairs, checks and jobs |
-//! | `lifecycle/` | conditions, holds, operations, rollouts and the gate |
-//! | `machine_settings` | the image, disk and user data that a configuration gives a machine |
-//! | `repairs`, `restarts` | repair actions, and the progress of repairs below feature level 2 |
-//! | `backoffs` | which offerings a provider's refusals have closed |
-//! | `forecast` | predicted effects of ending adopt mode |
-//! | `wire` | conversion of records to API messages |
-//! | `model/` | nodes, instances, pools, node commands, with their transition tables |
-//! | `table/` | indexed record tables |
-//! | `proposal/` | validation and application of each kind of proposal |
+//! | `state` | [`FleetState`], the replicated state |
+//! | `proposal/` | [`FleetState::apply`], the only way to change the state |
 //! | `codec/` | versioned log entries and snapshots; the state hash |
-//! | `idempotency_table` | outcomes stored by request id, for idempotency |
-//! | `spares`, `host_repairs` | when to activate a spare; when to request a host repair |
-//! | `gpu_driver` | expected GPU count of a node whose driver reports none |
-//! | `journal` | the event log |
-//! | `event` | [`EventKind`], the kinds of fleet event |
-//! | `level`, `feature` | [`required_level`], each proposal's feature level; the rules that each level adds |
-//! | `readiness` | whether a node is serving: healthy, and usable by its scheduler |
-//! | `inspection` | checks of private state, for the tests in `tests/fleet` |
-//! | `outcome` | [`Applied`], [`ApplyFault`] |
-//! | `ids`, `time`, `limits`, `settings`, `text` | identifiers, [`LogTime`], limits, defaults, strings |
+//! | `level` | [`required_level`], each proposal's feature level |
+//! | `compat/` | the features of each level, and the rules and texts of older levels |
+//! | `wording/` | stored texts that older levels word differently |
+//! | `event`, `journal`, `audit` | [`EventKind`], the event log and the audit log |
+//! | `outcome`, `idempotency_table` | [`Applied`], [`ApplyFault`]; outcomes stored by request id |
+//! | `due` | when commands and records expire |
+//! | `ids`, `time`, `limits`, `text`, `index` | identifiers, [`LogTime`], limits, strings, a multimap |
 
 #[macro_use]
 mod named_enum;
 
+mod access;
+mod alert;
 mod audit;
-mod backoffs;
-mod breakers;
+mod breaker;
+mod check;
 mod codec;
-mod configuration;
+mod compat;
+mod config;
+mod cost;
 mod due;
 mod event;
-mod feature;
-mod forecast;
-mod gpu_driver;
-mod host_repairs;
+mod group;
+mod health;
 mod idempotency_table;
 mod ids;
+mod index;
 mod inspection;
+mod instance;
 mod journal;
-mod launches;
 mod level;
-mod lifecycle;
 pub mod limits;
-mod location;
-mod machine_facts;
-mod machine_settings;
-mod model;
-mod occupancy;
-mod outages;
+mod node;
+mod operation;
 mod outcome;
-mod prices;
+mod pool;
 mod proposal;
-mod readiness;
-mod repairs;
-mod restarts;
-mod scope;
-mod settings;
-mod spares;
-mod spending;
+mod provider;
+mod queries;
+mod rollout;
+mod scheduler;
 mod state;
-mod table;
 mod text;
 mod time;
-mod tokens;
-mod track_record;
-mod view;
-mod wire;
+mod topology;
+mod wording;
 
-use navarch_wording as wording;
-
+pub use access::{
+    model::{JoinTerms, OldSecret, Token, role_word},
+    scope::Scope,
+};
+pub use alert::model::Alert;
 pub use audit::is_audited;
-pub use codec::{ENVELOPE_FORMAT, SNAPSHOT_FORMAT, SnapshotError};
-pub use event::EventKind;
+pub use breaker::model::{
+    Breaker, BreakerCounts, BreakerKey, BreakerOverride, BreakerScope, BreakerTrip, Zone,
+};
+pub use check::queries::{ACTIVE_CHECKS_LABEL, sweep_name};
+pub use codec::{envelope::ENVELOPE_FORMAT, record::SnapshotError, snapshot::SNAPSHOT_FORMAT};
+#[allow(deprecated, reason = "the old names stay available")]
+pub use compat::deprecated::{
+    Administrative, GivenUpGpu, Opening, RuleRemark, RuleRemarkKey, Told,
+};
 #[doc(hidden)]
-pub use feature::Feature;
-pub use gpu_driver::{EARLIER_GPUS_LABEL, GPU_DRIVER_CHECK, REPAIR_WAIT_LABEL};
+pub use compat::feature::Feature;
+#[doc(hidden)]
+pub use cost::prices::{
+    Price, UPPER_BOUND_NOTE, configured_price, market_of, price_key, price_or_on_demand,
+};
+pub use cost::{model::SpendingKey, spending::dollars};
+pub use event::EventKind;
+pub use group::adoption::Adoption;
+pub use health::{
+    condition::{Condition, ConditionClass, ConditionSource, NEAR_MS},
+    gpu_driver::{EARLIER_GPUS_LABEL, REPAIR_WAIT_LABEL},
+    gpu_record::{GpuIncident, GpuRecord},
+    model::{GPU_DRIVER_CHECK, Health, HealthFinding},
+    node_history::{NodeHistory, RememberedEvent},
+    quarantined_gpu::QuarantinedGpu,
+    rule_notice::{RuleNotice, RuleNoticeKey},
+};
 pub use ids::{
     CommandId, IdError, InstanceId, NodeId, NodeNumber, PoolName, ProviderName, ProviderRef,
     Revision, SessionId,
 };
-pub use level::{HIGHEST_LEVEL, LOWEST_LEVEL, needs_demand, required_level};
-pub use lifecycle::{
-    ACTIVE_CHECKS_LABEL, AGENT_LABEL, AWAIT_IDLE, Cause, Condition, ConditionClass,
-    ConditionSource, Denial, DrainRequest, FinishedStep, Gate, GateRule, HoldOwner,
-    LIFECYCLE_LEVEL, Member, MemberState, NEAR_MS, Operation, OperationId, OperationState,
-    OperatorHold, PROGRAMS_LABEL, Permit, Readiness, Rollout, RolloutId, RolloutLoad, RolloutState,
-    Step, StepResult, sweep_name,
+pub use instance::{
+    launch_failures::{LaunchFailures, LaunchPlace},
+    machine_settings::{LAUNCH_OPTIONS, boot_disk, entry_of, launch_options, machine_settings},
+    model::{Instance, OrderedLocation},
+    state::InstanceState,
 };
-pub use location::{
+pub use level::{HIGHEST_LEVEL, LOWEST_LEVEL, needs_demand, required_level};
+pub use node::{
+    command::{CommandState, NodeCommand},
+    liveness::{LastSeen, Liveness, Loss},
+    model::{INSTANCE_LABEL, Node, POOL_LABEL},
+    scheduling_state::{Drain, SchedulingState},
+};
+pub use operation::{
+    gate::{Denial, Gate, GateRule, Permit},
+    hold::{DrainRequest, HoldOwner, OperatorHold},
+    lifecycle::LIFECYCLE_LEVEL,
+    model::{Cause, FinishedStep, Operation, OperationId, OperationState, Step, StepResult},
+    repair_action::{Repair, RepairAction, RepairStep},
+    repairs::REPAIR_LABEL,
+    restarts::BY_PROVIDER,
+};
+pub use outcome::{Applied, ApplyFault};
+pub use pool::{
+    cooldown::Cooldown,
+    metrics::{PoolMetrics, ReportedValue},
+    model::{Pool, PoolCounts},
+    spares::spares_summary,
+};
+pub use provider::model::{Backoff, BackoffKey, Offering};
+pub use rollout::{
+    id::RolloutId,
+    load::RolloutLoad,
+    model::{Member, MemberState, Rollout, RolloutState},
+    turn::{AGENT_LABEL, AWAIT_IDLE, PROGRAMS_LABEL, Readiness},
+};
+#[doc(hidden)]
+pub use scheduler::occupancy::{
+    clearance::Clearance,
+    jobs::{describe_job, describe_jobs, describe_outcome},
+    permission::Permission,
+    removal::JobRule,
+    witnesses::{
+        AgentTestimony, FRESH_MS, GPU_PROCESSES_LABEL, IDLE_AFTER_SECONDS, Observed, Occupancy,
+        Testimony,
+    },
+};
+pub use scheduler::{model::SchedulerStatus, readiness::scales_by_demand};
+pub use state::{FleetState, Session};
+pub use time::{LogTime, Now};
+pub use topology::location::{
     Domain, GUIDS_LABEL, LocationSource, NVLINK_LABEL, TOPOLOGY_LABEL, check_domain_name,
     check_path,
 };
-pub use machine_settings::{LAUNCH_OPTIONS, boot_disk, entry_of, launch_options, machine_settings};
-#[allow(deprecated, reason = "the old names stay available")]
-pub use model::{Administrative, GivenUpGpu};
-pub use model::{
-    Adoption, Alert, Backoff, BackoffKey, Breaker, BreakerCounts, BreakerKey, BreakerOverride,
-    BreakerScope, BreakerTrip, CommandState, Cooldown, Drain, GpuIncident, GpuRecord, Health,
-    HealthFinding, INSTANCE_LABEL, Instance, InstanceState, JoinTerms, LastSeen, LaunchFailures,
-    LaunchPlace, Liveness, Loss, Node, NodeCommand, NodeHistory, Offering, OldSecret,
-    OrderedLocation, POOL_LABEL, Pool, PoolCounts, PoolMetrics, QuarantinedGpu, RememberedEvent,
-    ReportedValue, RuleNotice, RuleNoticeKey, SchedulerStatus, SchedulingState, SpendingKey, Token,
-    Zone, role_word,
-};
-#[doc(hidden)]
-pub use occupancy::{
-    AgentTestimony, Clearance, FRESH_MS, GPU_PROCESSES_LABEL, IDLE_AFTER_SECONDS, JobRule,
-    Observed, Occupancy, Permission, Testimony, describe_job, describe_jobs, describe_outcome,
-};
-pub use outcome::{Applied, ApplyFault};
-#[doc(hidden)]
-pub use prices::{
-    Price, UPPER_BOUND_NOTE, configured_price, market_of, price_key, price_or_on_demand,
-};
-pub use readiness::scales_by_demand;
-pub use repairs::{REPAIR_LABEL, Repair, RepairAction, RepairStep};
-pub use restarts::BY_PROVIDER;
-pub use scope::Scope;
-pub use spares::spares_summary;
-pub use spending::dollars;
-pub use state::{FleetState, Session};
-pub use time::{LogTime, Now};
-
-/// The old name of [`ReportedValue`].
-#[deprecated(since = "0.3.0", note = "renamed to `ReportedValue`")]
-pub type Told<T> = ReportedValue<T>;
-
-/// The old name of [`BreakerTrip`].
-#[deprecated(since = "0.3.0", note = "renamed to `BreakerTrip`")]
-pub type Opening = BreakerTrip;
-
-/// The old name of [`RuleNotice`].
-#[deprecated(since = "0.3.0", note = "renamed to `RuleNotice`")]
-pub type RuleRemark = RuleNotice;
-
-/// The old name of [`RuleNoticeKey`].
-#[deprecated(since = "0.3.0", note = "renamed to `RuleNoticeKey`")]
-pub type RuleRemarkKey = RuleNoticeKey;

@@ -1,4 +1,5 @@
 //! Fixed limits of the fleet state. None of them is configurable.
+//! Some appear in stored messages, which must not change at a released feature level.
 
 /// Maximum bytes in an identifier, or in a provider, region, zone or instance type name.
 pub const MAX_ID_BYTES: usize = 256;
@@ -14,7 +15,7 @@ pub const MAX_REASON_BYTES: usize = 1024;
 pub const MAX_DIGEST_NUMBERS: usize = 65_536;
 
 /// Maximum unfinished commands per node, delivered or not.
-pub const MAX_OPEN_COMMANDS: usize = navarch_wording::limits::MAX_OPEN_COMMANDS;
+pub const MAX_OPEN_COMMANDS: usize = 100;
 /// Maximum finished commands retained per node. The oldest are evicted first.
 pub const MAX_FINISHED_COMMANDS: usize = 100;
 /// Maximum parameters per command.
@@ -37,12 +38,12 @@ pub const MAX_PROVIDERS: usize = 100;
 /// Maximum bytes in an encoded fleet specification, including the health policy.
 pub const MAX_SPEC_BYTES: usize = 4 * 1024 * 1024;
 /// Maximum size of a pool, in instances.
-pub const MAX_POOL_NODES: u32 = navarch_wording::limits::MAX_POOL_NODES;
+pub const MAX_POOL_NODES: u32 = 200_000;
 /// Time to live of pool metrics that were reported without one.
 pub const DEFAULT_METRICS_TTL_MS: u64 = 5 * 60 * 1000;
 /// Maximum time to live of pool metrics, so that Navarch notices when an external system stops
 /// pushing them.
-pub const LONGEST_METRICS_TTL_MS: u64 = navarch_wording::limits::LONGEST_METRICS_TTL_MS;
+pub const LONGEST_METRICS_TTL_MS: u64 = 60 * 60 * 1000;
 /// The first pause in launches after a provider reports no capacity. The pause doubles with each
 /// further failure.
 pub const FIRST_BACKOFF_MS: u64 = 30 * 1000;
@@ -96,14 +97,14 @@ pub const MAX_FINDINGS: usize = 16;
 pub const MAX_EVENT_MESSAGE_BYTES: usize = 256;
 
 /// Maximum number of API tokens.
-pub const MAX_TOKENS: usize = navarch_wording::limits::MAX_TOKENS;
+pub const MAX_TOKENS: usize = 1_000;
 /// Maximum pools per pool-scoped token.
-pub const MAX_TOKEN_POOLS: usize = navarch_wording::limits::MAX_TOKEN_POOLS;
+pub const MAX_TOKEN_POOLS: usize = 100;
 /// Maximum bytes in a token's name.
-pub const MAX_TOKEN_NAME_BYTES: usize = navarch_wording::limits::MAX_TOKEN_NAME_BYTES;
+pub const MAX_TOKEN_NAME_BYTES: usize = 64;
 
 /// Maximum number of breaker records.
-pub const MAX_BREAKERS: usize = navarch_wording::limits::MAX_BREAKERS;
+pub const MAX_BREAKERS: usize = 10_000;
 /// Maximum bytes in a breaker's name. A zone breaker's name includes the provider and region.
 pub const MAX_BREAKER_NAME_BYTES: usize = 3 * MAX_ID_BYTES + 2;
 /// How long a breaker may be overridden: a week.
@@ -141,7 +142,7 @@ pub const MAX_EXPIRED: usize = 10_000;
 pub const MAX_SNAPSHOT_ITEM_BYTES: usize = 16 * 1024 * 1024;
 
 /// Maximum alerts firing concurrently.
-pub const MAX_ALERTS: usize = navarch_wording::limits::MAX_ALERTS;
+pub const MAX_ALERTS: usize = 10_000;
 
 /// Maximum conditions per node. The least severe one is dropped first.
 pub const MAX_CONDITIONS: usize = 32;

@@ -5,7 +5,7 @@ use navarch_proto::{
     fleet::{Outcome, Rejection, RejectionCode},
 };
 
-use crate::event::Event;
+use crate::{event::Event, ids::IdError};
 
 /// The result of applying a log entry.
 #[derive(Clone, Debug, PartialEq)]
@@ -114,8 +114,8 @@ impl Refusal {
     }
 }
 
-impl From<crate::ids::IdError> for Refusal {
-    fn from(error: crate::ids::IdError) -> Self {
+impl From<IdError> for Refusal {
+    fn from(error: IdError) -> Self {
         Self::invalid(error.to_string())
     }
 }

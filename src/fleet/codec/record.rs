@@ -63,7 +63,7 @@ pub enum SnapshotError {
 
 /// An invalid value in a snapshot record.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum RecordError {
+pub(crate) enum RecordError {
     #[error(transparent)]
     Id(#[from] IdError),
     #[error("{field} has the unknown value {value}")]
@@ -73,12 +73,12 @@ pub(super) enum RecordError {
 }
 
 /// Decodes an enum value, failing if this build does not know it.
-pub(super) fn known<T: TryFrom<i32>>(field: &'static str, value: i32) -> Result<T, RecordError> {
+pub(crate) fn known<T: TryFrom<i32>>(field: &'static str, value: i32) -> Result<T, RecordError> {
     T::try_from(value).map_err(|_| RecordError::UnknownValue { field, value })
 }
 
 /// Parses an optional id. An empty string means `None`.
-pub(super) fn optional_id<T>(
+pub(crate) fn optional_id<T>(
     text: &str,
     make: impl FnOnce(&str) -> Result<T, IdError>,
 ) -> Result<Option<T>, RecordError> {
@@ -86,6 +86,14 @@ pub(super) fn optional_id<T>(
 }
 
 /// Encodes an optional id. `None` becomes an empty string.
-pub(super) fn text_of<T: ToString>(id: Option<&T>) -> String {
+pub(crate) fn text_of<T: ToString>(id: Option<&T>) -> String {
     id.map(ToString::to_string).unwrap_or_default()
+}
+
+pub(crate) fn parse<T>(
+    what: &str,
+    name: &str,
+    named: fn(&str) -> Option<T>,
+) -> Result<T, RecordError> {
+    named(name).ok_or_else(|| RecordError::Other(format!("{name:?} is not a known {what}")))
 }

@@ -10,20 +10,22 @@ use navarch_proto::{
 use prost::Message as _;
 
 use super::{
-    breaker, health, instance,
     item_reader::ItemReader,
-    lifecycle, node, node_command, pool,
     record::{RecordError, SnapshotError},
     snapshot::SNAPSHOT_FORMAT,
-    token,
 };
 use crate::{
-    feature::Feature,
+    access, breaker,
+    compat::feature::Feature,
+    config::settings::effective,
+    group::adoption::Adoption,
+    health,
     idempotency_table::{RequestId, StoredOutcome},
     ids::SessionId,
+    instance,
     level::{HIGHEST_LEVEL, LOWEST_LEVEL},
-    model::Adoption,
-    settings::effective,
+    node::{self, command_codec},
+    operation, pool, provider, rollout,
     state::{FleetState, Session},
     time::LogTime,
 };
@@ -73,43 +75,43 @@ impl FleetState {
             Item::Spec(spec) => self.restore_spec(spec),
             Item::Node(record) => self.restore_node(&record)?,
             Item::LastSeen(record) => {
-                let (number, seen) = node::from_last_seen(record);
+                let (number, seen) = node::codec::from_last_seen(record);
                 self.nodes.record_heartbeat(number, seen, self.level);
             }
             Item::Instance(record) => {
-                let record = instance::from_record(record, &mut self.texts)?;
+                let record = instance::codec::from_record(record, &mut self.texts)?;
                 check_unique(&record.id, self.instances.get(record.id.as_str()).is_none())?;
                 self.instances.insert(record);
             }
             Item::Pool(record) => {
-                let record = pool::from_record(&record)?;
+                let record = pool::codec::from_record(&record)?;
                 check_unique(&record.name, !self.pools.contains_key(record.name.as_str()))?;
                 self.pools.insert(record.name.clone(), Arc::new(record));
             }
             Item::PoolMetrics(record) => {
-                let (name, metrics) = pool::from_metrics(&record)?;
+                let (name, metrics) = pool::codec::from_metrics(&record)?;
                 check_unique(&name, !self.pool_metrics.contains_key(name.as_str()))?;
                 self.pool_metrics.insert(name, metrics);
             }
             Item::Command(record) => {
-                let record = node_command::from_record(record, &mut self.texts)?;
+                let record = command_codec::from_record(record, &mut self.texts)?;
                 check_unique(&record.id, self.commands.get(record.id.as_str()).is_none())?;
                 self.commands.insert(record);
             }
             Item::Backoff(record) => {
-                let (key, backoff) = instance::from_backoff(&record, &mut self.texts)?;
+                let (key, backoff) = provider::codec::from_backoff(&record, &mut self.texts)?;
                 self.backoffs.insert(key, backoff);
             }
             Item::GivenUpGpu(record) => self.restore_quarantine(&record)?,
             Item::NodeHistory(record) => self.restore_history(&record)?,
             Item::RuleRemark(record) => {
-                let (key, remark) = health::from_remark(&record, &mut self.texts)?;
+                let (key, remark) = health::codec::from_remark(&record, &mut self.texts)?;
                 self.rule_remarks.insert(key, remark);
             }
             Item::Token(record) => self.restore_token(&record)?,
             Item::GpuRecord(record) => self.restore_gpu_record(&record)?,
             Item::Breaker(record) => {
-                let (key, record) = breaker::from_record(record)?;
+                let (key, record) = breaker::codec::from_record(record)?;
                 check_unique(&key, !self.breakers.contains_key(&key))?;
                 self.breakers.insert(key, Arc::new(record));
             }
@@ -139,14 +141,14 @@ impl FleetState {
     }
 
     fn restore_operation(&mut self, record: &OperationRecord) -> Result<(), RecordError> {
-        let operation = lifecycle::from_operation(record)?;
+        let operation = operation::codec::from_operation(record)?;
         check_unique(&operation.id, !self.finished_operations.contains_key(&operation.id))?;
         self.finished_operations.insert(operation.id, Arc::new(operation));
         Ok(())
     }
 
     fn restore_rollout(&mut self, record: RolloutRecord) -> Result<(), RecordError> {
-        let rollout = super::rollout::from_record(record)?;
+        let rollout = rollout::codec::from_record(record)?;
         check_unique(&rollout.id, !self.rollouts.contains_key(&rollout.id))?;
         self.rollouts.insert(rollout.id, Arc::new(rollout));
         Ok(())
@@ -165,7 +167,7 @@ impl FleetState {
         &mut self,
         record: &navarch_proto::fleet::GivenUpGpu,
     ) -> Result<(), RecordError> {
-        let (uuid, quarantine) = instance::from_given_up_gpu(record, &mut self.texts)?;
+        let (uuid, quarantine) = health::codec::from_given_up_gpu(record, &mut self.texts)?;
         self.given_up_gpus.insert(uuid, quarantine);
         Ok(())
     }
@@ -174,7 +176,7 @@ impl FleetState {
         &mut self,
         record: &navarch_proto::fleet::NodeRecord,
     ) -> Result<(), RecordError> {
-        let node = node::from_record(record, &mut self.texts)?;
+        let node = node::codec::from_record(record, &mut self.texts)?;
         check_unique(&node.id, self.nodes.get(node.id.as_str()).is_none())?;
         check_unique(&node.number, self.nodes.by_number(node.number).is_none())?;
         let next = self.nodes.next_number();
@@ -195,7 +197,7 @@ impl FleetState {
         &mut self,
         record: &navarch_proto::fleet::NodeHistory,
     ) -> Result<(), RecordError> {
-        let (node, history) = health::from_history(record)?;
+        let (node, history) = health::codec::from_history(record)?;
         if self.nodes.get(node.as_str()).is_none() {
             return Err(RecordError::Other(format!("health events of unknown node {node}")));
         }
@@ -208,7 +210,7 @@ impl FleetState {
         &mut self,
         record: &navarch_proto::fleet::TokenRecord,
     ) -> Result<(), RecordError> {
-        let token = token::from_record(record, &mut self.texts)?;
+        let token = access::codec::from_record(record, &mut self.texts)?;
         check_unique(&token.name, !self.tokens.contains_key(&token.id))?;
         self.tokens.insert(Arc::clone(&token.id), Arc::new(token));
         Ok(())
@@ -218,7 +220,7 @@ impl FleetState {
         &mut self,
         record: &navarch_proto::fleet::GpuRecord,
     ) -> Result<(), RecordError> {
-        let (gpu, record) = health::from_gpu_record(record)?;
+        let (gpu, record) = health::codec::from_gpu_record(record)?;
         check_unique(&gpu, self.gpu_records.get(&gpu).is_none())?;
         self.gpu_records.put(gpu, record);
         Ok(())

@@ -3,10 +3,12 @@ use std::io::{self, Write};
 use navarch_proto::fleet::{self, Header, SnapshotItem, Trailer, snapshot_item::Item};
 use prost::Message as _;
 
-use super::{
-    breaker, health, instance, lifecycle, money, node, node_command, pool, rollout, token,
+use crate::{
+    access, alert, breaker, cost, health, instance,
+    node::{self, command_codec},
+    operation, pool, provider, rollout,
+    state::FleetState,
 };
-use crate::state::FleetState;
 
 /// The newest snapshot format that this build reads and writes, used from feature level 1 on.
 pub const SNAPSHOT_FORMAT: u32 = 3;
@@ -30,43 +32,43 @@ impl FleetState {
             items.write(Item::Spec((**spec).clone()))?;
         }
         for record in self.nodes.iter() {
-            items.write(Item::Node(node::to_record(record)))?;
+            items.write(Item::Node(node::codec::to_record(record)))?;
         }
         for (number, seen) in self.nodes.all_last_seen() {
-            items.write(Item::LastSeen(node::to_last_seen(number, seen)))?;
+            items.write(Item::LastSeen(node::codec::to_last_seen(number, seen)))?;
         }
         for record in self.instances.iter() {
-            items.write(Item::Instance(instance::to_record(record)))?;
+            items.write(Item::Instance(instance::codec::to_record(record)))?;
         }
         for record in self.pools.values() {
-            items.write(Item::Pool(pool::to_record(record)))?;
+            items.write(Item::Pool(pool::codec::to_record(record)))?;
         }
         for (name, metrics) in &self.pool_metrics {
-            items.write(Item::PoolMetrics(pool::to_metrics(name, metrics)))?;
+            items.write(Item::PoolMetrics(pool::codec::to_metrics(name, metrics)))?;
         }
         for record in self.commands.iter() {
-            items.write(Item::Command(node_command::to_record(record)))?;
+            items.write(Item::Command(command_codec::to_record(record)))?;
         }
         for (key, backoff) in &self.backoffs {
-            items.write(Item::Backoff(instance::to_backoff(key, *backoff)))?;
+            items.write(Item::Backoff(provider::codec::to_backoff(key, *backoff)))?;
         }
         for (uuid, quarantine) in &self.given_up_gpus {
-            items.write(Item::GivenUpGpu(instance::to_given_up_gpu(uuid, quarantine)))?;
+            items.write(Item::GivenUpGpu(health::codec::to_given_up_gpu(uuid, quarantine)))?;
         }
         for (key, record) in &self.breakers {
-            items.write(Item::Breaker(breaker::to_record(key, record)))?;
+            items.write(Item::Breaker(breaker::codec::to_record(key, record)))?;
         }
         for (node, history) in self.histories.iter() {
-            items.write(Item::NodeHistory(health::to_history(node, history)))?;
+            items.write(Item::NodeHistory(health::codec::to_history(node, history)))?;
         }
         for (key, remark) in &self.rule_remarks {
-            items.write(Item::RuleRemark(health::to_remark(key, remark)))?;
+            items.write(Item::RuleRemark(health::codec::to_remark(key, remark)))?;
         }
         for (gpu, record) in self.gpu_records.iter() {
-            items.write(Item::GpuRecord(health::to_gpu_record(gpu, record)))?;
+            items.write(Item::GpuRecord(health::codec::to_gpu_record(gpu, record)))?;
         }
         for record in self.tokens.values() {
-            items.write(Item::Token(token::to_record(record)))?;
+            items.write(Item::Token(access::codec::to_record(record)))?;
         }
         self.write_spending_alerts_and_operations(&mut items)?;
         for (id, stored) in self.requests.iter() {
@@ -84,16 +86,16 @@ impl FleetState {
 
     fn write_spending_alerts_and_operations(&self, items: &mut ItemWriter<'_>) -> io::Result<()> {
         for (key, nano_dollars) in &self.spending {
-            items.write(Item::Spending(money::to_spending(key, *nano_dollars)))?;
+            items.write(Item::Spending(cost::codec::to_spending(key, *nano_dollars)))?;
         }
         for alert in self.alerts.values() {
-            items.write(Item::Alert(money::to_alert(alert)))?;
+            items.write(Item::Alert(alert::codec::to_alert(alert)))?;
         }
         for operation in self.finished_operations.values() {
-            items.write(Item::Operation(lifecycle::to_operation(operation)))?;
+            items.write(Item::Operation(operation::codec::to_operation(operation)))?;
         }
         for record in self.rollouts() {
-            items.write(Item::Rollout(rollout::to_record(record)))?;
+            items.write(Item::Rollout(rollout::codec::to_record(record)))?;
         }
         for sweep in self.sweeps() {
             items.write(Item::Sweep((**sweep).clone()))?;

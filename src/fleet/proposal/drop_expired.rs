@@ -2,12 +2,15 @@ use std::sync::Arc;
 
 use navarch_proto::fleet::Accepted;
 
-use super::{forget_node, quarantined_gpus, rule_notices};
 use crate::{
+    breaker::model::BreakerKey,
     event::{Context, Event, EventKind, Subject},
+    health::apply::{quarantined_gpus, rule_notices},
     ids::{CommandId, InstanceId, NodeId, PoolName},
     limits::{MAX_EXPIRED, RETAIN_COMMANDS_MS},
-    model::{BreakerKey, Node, Offering, PoolMetrics},
+    node::{apply::forget_node, model::Node},
+    pool::metrics::PoolMetrics,
+    provider::model::Offering,
     state::FleetState,
     wording::wording,
 };

@@ -1,0 +1,4 @@
+//! Applies proposals about sweeps.
+
+mod check_runs;
+pub(crate) mod sweeps;

@@ -1,0 +1,4 @@
+//! Sweeps of active health checks.
+
+pub(crate) mod apply;
+pub(crate) mod queries;

@@ -1,0 +1,136 @@
+//! The rules that each feature level adds.
+
+/// A set of rules that the state machine applies from some feature level on.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Feature {
+    /// The audit log, the caller's identity in log entries, and the pool of each event.
+    AuditLog,
+    /// A node's secret and boot ID.
+    NodeSecrets,
+    /// Alerts that the leader sends.
+    Alerts,
+    /// The list of changes in a configuration's events.
+    ConfigChanges,
+    /// Machines are billed from their creation until their end, and keep their final cost.
+    Costs,
+    /// Launches are withdrawn, refused or ended, and repeated failures pause a pool's launches.
+    LaunchFailures,
+    /// The hourly limit on replacing lost machines.
+    RelaunchLimit,
+    /// The place that a launch requested, and capacity that a termination frees there.
+    LaunchLocations,
+    /// A provider may give a new machine the ID of a terminated one.
+    ReusedIds,
+    /// GPU resets, reboots, restarts, host repairs and preflight checks.
+    Repairs,
+    /// The history of each GPU, and the number of GPUs that a machine should have.
+    GpuRecords,
+    /// A node's cordons and remaining work in its workload system.
+    SchedulerStatus,
+    /// A cordon turns a drain back into a cordon.
+    CordonEndsDrain,
+    /// The record of a standalone node expires after it is lost.
+    LostNodeExpiry,
+    /// A removed provider stays until its recent machines can no longer reappear.
+    ProviderRetirement,
+    /// A group stands down for a group that was restored from its backup.
+    StandDown,
+    /// Conditions, maintenance, operations, rollouts and the gate.
+    Operations,
+    /// Earlier revisions of the configuration, and changes that require an unchanged one.
+    ConfigHistory,
+    /// The results and settings of the checks of a whole machine.
+    MachineChecks,
+    /// Operators adopt running machines, which are then not treated as new.
+    Adoption,
+    /// A provider's observe mode also covers its running instances.
+    ObserveMode,
+    /// Switch paths and NVLink domains, and their circuit breakers.
+    Topology,
+    /// Launches and their backoffs name a market and a reservation.
+    Markets,
+    /// An instance remembers the settings that it was launched with.
+    Drift,
+    /// The times at which a machine booted and at which its capacity ends.
+    MachineTimes,
+    /// A GPU driver that does not start is a condition of its own.
+    GpuDriverFault,
+    /// A command that could not run has not failed.
+    CouldNotRun,
+    /// A heartbeat without utilization clears the earlier one.
+    UnknownUtilization,
+    /// Whether a scheduler can use a node, and who cordoned it there.
+    SchedulerReadiness,
+    /// What a pool has learned from its scheduler about waiting and finished jobs.
+    PoolDemand,
+    /// A pool that is being removed keeps its workload system.
+    RetiringNotifier,
+    /// Verification, replacements, rollout limits and spares ask whether a node is serving.
+    Serving,
+    /// A lost standalone node keeps its record while it has a cordon or a fault.
+    LastingHolds,
+    /// Any join token that may register a node readmits it after a reset.
+    Readmission,
+    /// A machine without a recorded price counts at the configured one.
+    ConfiguredPrices,
+    /// A step that can end work needs a recent observation or its operation's own deadline.
+    Occupancy,
+    /// The records of jobs that were hit by a fault, signaled or ended.
+    JobRecords,
+    /// The owner of a cordon, whether a program has started and the name of a preflight check are
+    /// fields, and are not read from messages.
+    TypedReasons,
+}
+
+impl Feature {
+    /// Returns the first feature level that has the feature. The features of a released level
+    /// cannot change.
+    pub const fn level(self) -> u32 {
+        match self {
+            Self::AuditLog
+            | Self::NodeSecrets
+            | Self::Alerts
+            | Self::ConfigChanges
+            | Self::Costs
+            | Self::LaunchFailures
+            | Self::RelaunchLimit
+            | Self::LaunchLocations
+            | Self::ReusedIds
+            | Self::Repairs
+            | Self::GpuRecords
+            | Self::SchedulerStatus
+            | Self::CordonEndsDrain
+            | Self::LostNodeExpiry
+            | Self::ProviderRetirement
+            | Self::StandDown => 1,
+            Self::Operations
+            | Self::ConfigHistory
+            | Self::MachineChecks
+            | Self::Adoption
+            | Self::ObserveMode
+            | Self::Topology
+            | Self::Markets
+            | Self::Drift
+            | Self::MachineTimes
+            | Self::GpuDriverFault
+            | Self::CouldNotRun
+            | Self::UnknownUtilization
+            | Self::SchedulerReadiness
+            | Self::PoolDemand
+            | Self::RetiringNotifier => 2,
+            Self::Serving
+            | Self::LastingHolds
+            | Self::Readmission
+            | Self::ConfiguredPrices
+            | Self::Occupancy
+            | Self::JobRecords
+            | Self::TypedReasons => 3,
+        }
+    }
+
+    /// Returns whether a group at feature level `level` has the feature.
+    pub const fn is_in(self, level: u32) -> bool {
+        level >= self.level()
+    }
+}

@@ -1,0 +1,49 @@
+use navarch_proto::fleet::{Accepted, BeginAdoption};
+
+use crate::{
+    compat::feature::Feature,
+    event::{Context, Event, EventKind, Subject},
+    group::adoption::Adoption,
+    ids::check_text,
+    operation::apply::{requests, stale_drains},
+    outcome::Refusal,
+    rollout::apply::rollouts,
+    state::FleetState,
+    wording::wording,
+};
+
+/// Enters adopt mode, which suspends launches and terminations after a restore from a snapshot. The
+/// cluster ID on the machines' labels is kept, even if it is from an earlier restore.
+pub(crate) fn apply(
+    proposal: BeginAdoption,
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+) -> Result<Accepted, Refusal> {
+    check_text("machine tag", &proposal.machine_tag)?;
+    if proposal.machine_tag.is_empty() {
+        return Err(Refusal::invalid(wording!(state.level(), empty_machine_tag())));
+    }
+    if state.machine_tag.is_empty() {
+        state.machine_tag = proposal.machine_tag.into();
+    }
+    let adoption = Adoption {
+        snapshot_index: proposal.snapshot_index,
+        snapshot_at: context.now,
+        restored_ms: proposal.restored_ms,
+        adopted: 0,
+    };
+    let event = Event::new(EventKind::AdoptionBegun, Subject::Fleet)
+        .reason(wording!(state.level(), adopt_mode_began()))
+        .change("snapshot_index", "", proposal.snapshot_index)
+        .change("machine_tag", "", &state.machine_tag);
+    context.emit(event);
+    state.adoption = Some(adoption);
+    if state.supports(Feature::StandDown) {
+        state.restored_ms = proposal.restored_ms;
+        state.superseded_ms = 0;
+    }
+    rollouts::pause_restored(state, context);
+    requests::cancel_restored(state, context);
+    stale_drains::cordon_restored(state, context);
+    Ok(Accepted::default())
+}

@@ -1,0 +1,75 @@
+//! Predicts what a fleet restored from a snapshot will launch and terminate once it resumes.
+
+use std::sync::Arc;
+
+use navarch_proto::{
+    api::{EndAdoptionResponse, PoolForecast},
+    fleet::PoolSpec,
+};
+
+use crate::{
+    instance::{model::Instance, state::InstanceState},
+    operation::model::Step,
+    state::FleetState,
+};
+
+impl FleetState {
+    /// Predicts the launches and terminations that follow the end of adopt mode. It uses stored
+    /// records only, so it excludes new autoscaler decisions and nodes that turn out to be lost,
+    /// and includes actions that a breaker, a cost budget or a scheduler will block.
+    pub fn forecast(&self) -> EndAdoptionResponse {
+        let pools = self.spec.iter().flat_map(|spec| &spec.pools);
+        let to_terminate = self.instances.iter().filter(|instance| match instance.state {
+            InstanceState::Terminating => true,
+            InstanceState::Failed => instance.may_have_machine(),
+            InstanceState::Running => {
+                let node = self.node_of_instance(instance.id.as_str());
+                let operation = node.and_then(|node| node.operation());
+                instance.is_being_replaced()
+                    || operation.is_some_and(|one| one.goal == Step::Terminate)
+            }
+            InstanceState::Provisioning
+            | InstanceState::PendingRegistration
+            | InstanceState::Terminated => false,
+        });
+        let lines = |instances: Vec<&Arc<Instance>>| {
+            instances
+                .into_iter()
+                .filter(|one| !self.is_observed(one))
+                .map(|one| line(one))
+                .collect()
+        };
+        let unregistered = self.instances.in_state(InstanceState::PendingRegistration);
+        EndAdoptionResponse {
+            pools: pools.map(|spec| self.pool_forecast(spec)).collect(),
+            terminations: lines(to_terminate.collect()),
+            unregistered: lines(unregistered.collect()),
+            ..EndAdoptionResponse::default()
+        }
+    }
+
+    fn pool_forecast(&self, spec: &PoolSpec) -> PoolForecast {
+        let name = spec.name.as_str();
+        let counts = self.instances.counts(name);
+        let (target, is_paused) =
+            self.pools.get(name).map_or((0, false), |one| (one.target, one.paused));
+        let (size, wanted) = (counts.size(), target + self.wanted_spares(name, target));
+        let is_frozen = is_paused || spec.providers.iter().all(|one| self.observes(&one.name));
+        let wanted = if is_frozen { size } else { wanted };
+        let room = spec.max_nodes.saturating_sub(counts.occupancy());
+        PoolForecast {
+            name: name.to_owned(),
+            target,
+            size,
+            unanswered_orders: counts.provisioning,
+            to_buy: wanted.saturating_sub(size).min(room),
+            to_terminate: size.saturating_sub(wanted),
+        }
+    }
+}
+
+fn line(instance: &Instance) -> String {
+    let machine = instance.provider_ref.as_ref().map_or("", |known| known.as_str());
+    let Instance { id, pool, provider, state, .. } = instance;
+    format!("{id} ({state}, machine {machine} of {provider}, pool {pool})")
+}

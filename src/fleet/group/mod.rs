@@ -1,0 +1,6 @@
+//! Leader sessions, level changes, backups, and adopt mode after a restore.
+
+pub(crate) mod adoption;
+pub(crate) mod apply;
+mod forecast;
+mod queries;

@@ -1,0 +1,157 @@
+//! GPU quarantine. For a week, a new machine is rejected if it has a GPU from a machine that failed
+//! as unhealthy.
+
+use std::sync::Arc;
+
+use navarch_proto::{
+    api::{DecidingEvent, GpuIncidentKind},
+    fleet::FailureKind,
+};
+
+use super::{gpu_records, missing_gpus};
+use crate::{
+    compat::feature::Feature,
+    event::Context,
+    health::quarantined_gpu::{Quarantine, QuarantinedGpu},
+    ids::NodeId,
+    instance::{
+        apply::fail_instance,
+        model::Instance,
+        state::{InstanceState, InstanceStep},
+    },
+    limits::{MAX_GIVEN_UP_GPUS, MAX_REASON_BYTES, RETAIN_GIVEN_UP_GPUS_MS},
+    node::model::Node,
+    operation::repair_action::RepairAction,
+    state::FleetState,
+    text::stored,
+    time::LogTime,
+    wording::wording,
+};
+
+/// Quarantines the GPUs of an instance's node, except those that another live node also reports.
+pub(crate) fn remember(
+    state: &mut FleetState,
+    context: &Context<'_>,
+    instance: &Instance,
+    reason: &str,
+) {
+    let node = instance.node_id.as_ref().and_then(|id| state.nodes.get(id.as_str()));
+    // A GPU driver failure is no evidence of a hardware fault.
+    let node = node.filter(|node| {
+        !state.supports(Feature::GpuDriverFault) || !node.health.is_only_gpu_driver()
+    });
+    let uuids = node.map(|node| uuids(node)).unwrap_or_default();
+    quarantine(state, context, instance, uuids, reason);
+}
+
+/// Quarantines the given GPUs of an instance's node, unless another live node reports them.
+pub(crate) fn quarantine(
+    state: &mut FleetState,
+    context: &Context<'_>,
+    instance: &Instance,
+    uuids: Vec<String>,
+    reason: &str,
+) {
+    let gpu = QuarantinedGpu {
+        instance_id: Arc::from(instance.id.as_str()),
+        reason: stored(reason, MAX_REASON_BYTES),
+        at: Some(context.now),
+        until: context.now.plus_ms(RETAIN_GIVEN_UP_GPUS_MS),
+    };
+    let pool = Some(instance.pool.clone()).filter(|_| state.supports(Feature::GpuRecords));
+    let Some(node_id) = &instance.node_id else { return };
+    for uuid in uuids {
+        if is_shared(state, node_id, &uuid) {
+            continue;
+        }
+        gpu_records::record_incident(
+            state,
+            context,
+            uuid.as_str(),
+            GpuIncidentKind::Quarantined,
+            node_id.as_str(),
+            reason,
+        );
+        if state.given_up_gpus.len() < MAX_GIVEN_UP_GPUS {
+            let quarantine = Quarantine { gpu: gpu.clone(), pool: pool.clone() };
+            state.given_up_gpus.insert(Arc::from(uuid), quarantine);
+        }
+    }
+}
+
+/// Fails a newly running instance whose node has a quarantined GPU. This also starts a backoff, so
+/// that the same machine is not launched repeatedly.
+pub(crate) fn refuse(state: &mut FleetState, context: &mut Context<'_>, id: &str) {
+    // No instance is marked as failed while a restored fleet awaits review (adopt mode).
+    if state.given_up_gpus.is_empty() || state.adoption.is_some() {
+        return;
+    }
+    // An adopted machine may be running jobs, and failing its instance would kill them without a
+    // drain.
+    let is_new = |one: &&Arc<Instance>| one.state == InstanceState::Running && !one.adopted;
+    let Some(instance) = state.instances.get(id).filter(is_new) else { return };
+    let instance = Arc::clone(instance);
+    let Some(node) = instance.node_id.as_ref().and_then(|id| state.nodes.get(id.as_str())) else {
+        return;
+    };
+    let Some(uuid) = quarantined(state, node, context.now) else { return };
+    if state.repairs_host_of(node) {
+        // A relaunch in reserved capacity would get the same faulty host, so request a host repair.
+        let node = Arc::clone(node);
+        let reason = wording!(state.level(), faulty_host_returned(&uuid));
+        let action = RepairAction::RepairHost.name().to_owned();
+        let event =
+            DecidingEvent { gpu_index: -1, gpu_uuid: uuid, action, ..DecidingEvent::default() };
+        return missing_gpus::latch(
+            state,
+            context,
+            &node,
+            "quarantined-gpu",
+            &reason,
+            Some(&event),
+        );
+    }
+    if state.supports(Feature::ObserveMode) && state.is_observed(&instance) {
+        return;
+    }
+    let kind = FailureKind::BadGpu;
+    let Ok(after) = instance.next(InstanceStep::Fail(kind)) else { return };
+    let reason = wording!(state.level(), gpu_is_quarantined(uuid));
+    fail_instance::fail(state, context, &instance, kind, after, &reason);
+    fail_instance::open_backoff(state, context, &instance, kind);
+}
+
+/// Returns the UUID of a GPU of `node` that is in quarantine.
+pub(crate) fn quarantined(state: &FleetState, node: &Node, now: LogTime) -> Option<String> {
+    let remembered = |uuid: &String| {
+        let known = state.given_up_gpus.get(uuid.as_str());
+        known.is_some_and(|known| known.gpu.until > now)
+    };
+    uuids(node).into_iter().find(remembered).filter(|uuid| !is_shared(state, &node.id, uuid))
+}
+
+/// Returns whether another live node reports the same GPU UUID, which makes the UUID unreliable:
+/// agents may make up UUIDs or report another machine's. Always false at level 0.
+fn is_shared(state: &FleetState, node: &NodeId, uuid: &str) -> bool {
+    state.supports(Feature::GpuRecords) && state.nodes.is_gpu_shared(node, uuid)
+}
+
+/// Removes expired quarantines and returns how many were removed.
+pub(crate) fn drop_expired(state: &mut FleetState, context: &Context<'_>, limit: usize) -> usize {
+    let due: Vec<Arc<str>> = state
+        .given_up_gpus
+        .iter()
+        .filter(|(_, known)| known.gpu.until <= context.now)
+        .take(limit)
+        .map(|(uuid, _)| Arc::clone(uuid))
+        .collect();
+    for uuid in &due {
+        state.given_up_gpus.remove(uuid);
+    }
+    due.len()
+}
+
+pub(crate) fn uuids(node: &Node) -> Vec<String> {
+    let gpus = node.inventory().gpus;
+    gpus.into_iter().map(|gpu| gpu.uuid).filter(|uuid| !uuid.is_empty()).collect()
+}

@@ -1,0 +1,224 @@
+use std::{cmp::Reverse, sync::Arc};
+
+use navarch_proto::{api::DecidingEvent, fleet::Settings, timestamp::to_unix_ms};
+
+use super::model::{GPU_DRIVER_CHECK, HealthFinding};
+use crate::{operation::repair_action::RepairAction, time::LogTime};
+
+/// How long before its scheduled time a cloud interruption counts as imminent ("near"). The 65
+/// minutes cover Google Cloud's notice of one hour ("Handling GPU host maintenance events").
+pub const NEAR_MS: u64 = 3_900_000;
+/// How long an interruption notice lasts past its scheduled time or maintenance window: 30 minutes.
+const NOTICE_GRACE_MS: u64 = 1_800_000;
+
+named_enum! {
+    /// What a condition means for its node, from least to most severe.
+    ConditionClass {
+        /// The node is degraded, and keeps accepting work.
+        Advisory = "advisory",
+        /// The node accepts no new work. Its jobs continue, and nothing is repaired or launched.
+        Hold = "hold",
+        /// The node is broken.
+        Fault = "fault",
+        /// The cloud will reclaim or reboot the machine.
+        Interruption = "interruption",
+    }
+}
+
+named_enum! {
+    /// What reports a condition, which also determines what clears it.
+    ConditionSource {
+        /// A health check. The condition lasts while the check does not pass.
+        Check = "check",
+        /// A one-off event, such as an XID, or a notice from an agent that cannot withdraw it. A
+        /// repair or an operator clears the condition.
+        Event = "event",
+        /// The cloud. The condition lasts until the notice is withdrawn or has expired.
+        Notice = "notice",
+        /// The list of GPUs in the node's registration, for example if one is missing.
+        Inventory = "inventory",
+        /// The workload scheduler (Kubernetes or Slurm), for as long as it cannot use the node.
+        Scheduler = "scheduler",
+        /// The provider's API, which reports when time-limited capacity expires.
+        Provider = "provider",
+    }
+}
+
+/// A problem reported for a node, such as a failed health check or a cloud interruption notice.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Condition {
+    /// What reports the condition.
+    pub source: ConditionSource,
+    /// The name of the check or rule.
+    pub rule: Arc<str>,
+    /// What the condition means for the node.
+    pub class: ConditionClass,
+    /// Whether the last check was inconclusive. A fault then blocks new work but starts no repair.
+    pub is_unknown: bool,
+    /// The description that the check, event or other source gave.
+    pub message: Arc<str>,
+    /// The first health event that reported the condition, or `None` if no event did.
+    pub event: Option<Arc<DecidingEvent>>,
+    /// For an interruption, whether the machine only reboots.
+    pub is_reboot: bool,
+    /// For an interruption, the end of its maintenance window, if the cloud names one.
+    pub window_end: Option<LogTime>,
+    /// The time of the first report.
+    pub first_seen: LogTime,
+    /// When the condition was last reported. Not updated for the classes `Advisory` and `Hold`.
+    pub last_seen: LogTime,
+    /// How many times the condition has been reported.
+    pub count: u32,
+    /// The time at which an operator returned the node to service despite the condition.
+    pub overridden_at: Option<LogTime>,
+    /// The most disruptive repair that failed to clear the condition, or cleared it only briefly.
+    pub tried: Option<RepairAction>,
+    /// Whether the condition began during maintenance or planned work, which may have caused it.
+    pub in_maintenance: bool,
+    /// The hardware component that the health check reported as affected, if any.
+    pub component: Arc<str>,
+    /// The repair that the health check suggests. If set, a persistent failure counts as a fault.
+    pub repair: Option<RepairAction>,
+}
+
+impl Condition {
+    pub(crate) fn new(
+        source: ConditionSource,
+        class: ConditionClass,
+        finding: HealthFinding,
+    ) -> Self {
+        let HealthFinding { rule, reason, event, at } = finding;
+        Self {
+            source,
+            rule,
+            class,
+            is_unknown: false,
+            message: reason,
+            event,
+            is_reboot: false,
+            window_end: None,
+            first_seen: at,
+            last_seen: at,
+            count: 1,
+            overridden_at: None,
+            tried: None,
+            in_maintenance: false,
+            component: Arc::default(),
+            repair: None,
+        }
+    }
+
+    /// Returns whether `other` is another report of this condition.
+    pub(crate) fn is_same(&self, other: &Self) -> bool {
+        fn key(one: &Condition) -> impl PartialEq + '_ {
+            let event = one.event.as_deref().map(|event| {
+                let gpu = (event.gpu_index, &event.gpu_uuid);
+                (event.event_type, event.code, gpu, &event.action, event.leaves_at)
+            });
+            // Events are compared without their source, because the same cloud notice arrives first
+            // as a health event and later in the agent's list of all notices.
+            let source = one.event.is_none().then_some(one.source);
+            (source, &one.rule, &one.component, one.is_reboot, event)
+        }
+        key(self) == key(other)
+    }
+
+    /// Returns whether this is a fault that is neither inconclusive nor overridden by an operator.
+    pub fn is_fault(&self) -> bool {
+        self.class == ConditionClass::Fault && !self.is_unknown && self.overridden_at.is_none()
+    }
+
+    /// Returns whether this is a definite or suspected fault that no operator has overridden.
+    pub(crate) fn may_be_fault(&self) -> bool {
+        let is_pending = self.repair.is_some() || *self.rule == *GPU_DRIVER_CHECK;
+        (self.class == ConditionClass::Fault || is_pending) && self.overridden_at.is_none()
+    }
+
+    /// Returns whether the condition only blocks new jobs (no repair), and is not overridden.
+    pub fn is_hold(&self) -> bool {
+        self.class == ConditionClass::Hold && self.overridden_at.is_none()
+    }
+
+    /// Returns the least disruptive repair that is expected to clear a fault, if one is known. A
+    /// failed check, such as a missing GPU, implies a reboot.
+    pub fn action(&self) -> Option<RepairAction> {
+        match &self.event {
+            _ if self.class != ConditionClass::Fault => None,
+            // A node that its scheduler took out of service is replaced instead of repaired.
+            _ if self.source == ConditionSource::Scheduler => Some(RepairAction::Replace),
+            Some(event) => RepairAction::named(&event.action),
+            None => self.repair.or(Some(RepairAction::Reboot)),
+        }
+    }
+
+    /// Returns the least disruptive repair that is left to try.
+    pub(crate) fn least_repair(&self) -> RepairAction {
+        if self.source == ConditionSource::Scheduler {
+            return RepairAction::Replace;
+        }
+        // A host repair exchanges the hardware, so it can stand in for a replacement.
+        let wanted = self.action().unwrap_or(RepairAction::Replace).min(RepairAction::RepairHost);
+        self.tried.map_or(wanted, |tried| wanted.max(tried.next()))
+    }
+
+    /// Returns the scheduled time of an interruption, as announced by the cloud.
+    pub fn interrupts_at(&self) -> Option<LogTime> {
+        let at = self.event.as_ref()?.leaves_at?;
+        (self.class == ConditionClass::Interruption).then(|| LogTime::from_ms(to_unix_ms(&at)))
+    }
+
+    /// Returns when a cloud interruption becomes imminent: `NEAR_MS` before its scheduled time.
+    pub fn near_at(&self) -> Option<LogTime> {
+        self.interrupts_at().map(|at| at.minus_ms(NEAR_MS))
+    }
+
+    /// Returns whether this is a cloud interruption notice that ended at least 30 minutes ago.
+    pub(crate) fn is_expired(&self, now: LogTime) -> bool {
+        let Some(at) = self.interrupts_at() else { return false };
+        // A termination notice stays active while it is reported, because the cloud may act late.
+        let end = if self.is_reboot { self.window_end.unwrap_or(at) } else { self.last_seen };
+        at.max(end).plus_ms(NOTICE_GRACE_MS) <= now
+    }
+
+    /// Returns whether an operator's override is active. An early override of a cloud interruption
+    /// notice expires once the interruption is imminent, so that the node is still drained.
+    pub fn is_overridden(&self, now: LogTime) -> bool {
+        let lapses = |at| self.near_at().is_some_and(|near| at < near && near <= now);
+        self.overridden_at.is_some_and(|at| !lapses(at))
+    }
+
+    /// Returns whether the condition keeps new work away from the node.
+    pub fn holds(&self, settings: &Settings, now: LogTime) -> bool {
+        let lead_ms = match self.source {
+            // A machine with a fixed end time is cordoned only shortly before that time: it is paid
+            // for until then, and the configured lead time may exceed its whole lifetime.
+            ConditionSource::Provider => NEAR_MS,
+            _ => settings.interruption_lead_ms.max(NEAR_MS),
+        };
+        let is_due = match self.interrupts_at() {
+            Some(at) => at.minus_ms(lead_ms) <= now && !self.is_expired(now),
+            None => matches!(self.class, ConditionClass::Hold | ConditionClass::Fault),
+        };
+        is_due && !self.is_overridden(now)
+    }
+
+    /// Returns a key that sorts conditions from least to most severe.
+    pub(crate) fn severity(&self) -> impl Ord + use<> {
+        let urgency = (self.least_repair(), Reverse(self.interrupts_at()));
+        (self.overridden_at.is_none(), self.class, urgency)
+    }
+
+    pub(crate) fn to_finding(&self) -> HealthFinding {
+        HealthFinding {
+            rule: Arc::clone(&self.rule),
+            reason: Arc::clone(&self.message),
+            event: self.event.clone(),
+            at: self.first_seen,
+        }
+    }
+
+    /// Describes the condition for an operator.
+    pub fn description(&self) -> String {
+        self.to_finding().description()
+    }
+}

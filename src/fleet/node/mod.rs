@@ -1,0 +1,18 @@
+//! Nodes: their registration, liveness, scheduling state and commands.
+
+pub(crate) mod apply;
+pub(crate) mod codec;
+pub(crate) mod command;
+pub(crate) mod command_codec;
+pub(crate) mod command_table;
+mod gpu_holders;
+mod inventory;
+pub(crate) mod liveness;
+pub(crate) mod machine_facts;
+pub(crate) mod model;
+mod queries;
+mod recent_request_ids;
+pub(crate) mod scheduling_state;
+pub(crate) mod table;
+mod track_record;
+mod wire;

@@ -1,0 +1,276 @@
+//! Records whether an operation's step succeeded, failed, or could not be executed.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use navarch_proto::api::GpuIncidentKind;
+
+use super::{
+    lifecycle::{edit, edit_operation},
+    operations::event,
+};
+use crate::{
+    compat::feature::Feature,
+    event::{Context, EventKind},
+    health::{
+        apply::gpu_records,
+        condition::{Condition, ConditionClass, ConditionSource},
+    },
+    limits::{MAX_FINISHED_STEPS, MAX_REASON_BYTES},
+    node::{
+        command::{CommandState, NodeCommand},
+        model::Node,
+    },
+    operation::{
+        lifecycle::Lifecycle,
+        model::{Cause, FinishedStep, Operation, OperationState, Step, StepResult},
+        repair_action::RepairAction,
+        repairs::gpu_of,
+    },
+    scheduler::apply::record_scheduler_nodes,
+    state::FleetState,
+    text::stored,
+    time::LogTime,
+};
+
+/// The pauses before a step that could not run is retried. After the last one, the operation is
+/// blocked.
+const PAUSES_MS: [u64; 4] = [5_000, 15_000, 45_000, 120_000];
+/// The pause between the retries of a blocked operation: 10 minutes.
+const BLOCKED_PAUSE_MS: u64 = 600_000;
+
+/// How a command ended.
+pub(crate) struct CommandEnd<'a> {
+    /// The command's record from before it ended.
+    pub(crate) command: &'a NodeCommand,
+    pub(crate) state: CommandState,
+    pub(crate) could_not_run: bool,
+    pub(crate) error: &'a str,
+}
+
+impl CommandEnd<'_> {
+    /// Returns the node whose operation issued the command, if one did.
+    pub(crate) fn owner(&self, state: &FleetState) -> Option<Arc<Node>> {
+        let node = state.nodes.get(self.command.node_id.as_str())?;
+        (node.operation()?.command.as_ref() == Some(&self.command.id)).then(|| Arc::clone(node))
+    }
+
+    /// Remembers that the command's program had started, and may have changed the machine.
+    pub(crate) fn record_start(&self, state: &mut FleetState) {
+        if let Some(node) = self.owner(state) {
+            edit_operation(state, node.id.as_str(), |operation| operation.program_started = true);
+        }
+    }
+
+    /// Returns whether the agent reported a reboot as done only because the boot ID in the command
+    /// was outdated. A node that has rebooted since the restore would have registered again.
+    fn has_outdated_boot_id(&self, state: &FleetState, node: &Node) -> bool {
+        self.state == CommandState::Succeeded
+            && node.operation().and_then(Operation::step) == Some(Step::Reboot)
+            && node.registered_at.as_ms() < state.restored_ms
+    }
+
+    /// Returns the step's result, or `None` if the step could not run.
+    fn result(&self, state: &FleetState, node: &Node) -> Option<StepResult> {
+        let operation = node.operation().filter(|_| !self.has_outdated_boot_id(state, node))?;
+        let was_delivered = self.command.state == CommandState::Delivered;
+        // A command timeout fails the step only if the machine went down and did not come back.
+        let stays_down = match operation.step()? {
+            Step::Run | Step::Reboot => was_delivered && node.is_lost(),
+            Step::Restart => operation.is_confirmed && node.is_lost(),
+            Step::RepairHost => was_delivered,
+            _ => false,
+        };
+        match self.state {
+            CommandState::Succeeded => Some(StepResult::Succeeded),
+            CommandState::Failed => (!self.could_not_run).then_some(StepResult::Failed),
+            _ => stays_down.then_some(StepResult::Failed),
+        }
+    }
+
+    /// Adds the repair to each faulty GPU's history, and returns the repair and the first such GPU.
+    pub(crate) fn record_incidents(
+        &self,
+        state: &mut FleetState,
+        context: &Context<'_>,
+        node: &Node,
+    ) -> Option<(RepairAction, Arc<str>)> {
+        let is_planned = node.operation().is_some_and(|one| one.cause == Cause::Planned);
+        let action = self.command.repair().filter(|_| !is_planned)?;
+        let kind = match self.result(state, node)? {
+            StepResult::Succeeded => GpuIncidentKind::Repaired,
+            _ if self.command.is_by_provider() && action == RepairAction::Reboot => return None,
+            _ => GpuIncidentKind::RepairFailed,
+        };
+        let key =
+            |fault: &Condition| state.gpu_record_key(node, gpu_of(node, fault.event.as_deref()));
+        let gpus: BTreeSet<Arc<str>> = node.faults().map(key).collect();
+        for gpu in &gpus {
+            gpu_records::record_incident(
+                state,
+                context,
+                gpu,
+                kind,
+                node.id.as_str(),
+                action.name(),
+            );
+        }
+        Some((action, gpus.into_iter().next()?))
+    }
+
+    /// Records the result of the step that issued the command.
+    pub(crate) fn conclude(&self, state: &mut FleetState, context: &mut Context<'_>, node: &Node) {
+        let error = self.error.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
+        match self.result(state, node) {
+            // A health check's operation stays open until all nodes tested together have a result.
+            Some(_) if node.is_being_checked() => {}
+            None if node.is_being_checked() => {
+                let error = if error.is_empty() { "the check could not run" } else { error };
+                let error = stored(error, MAX_REASON_BYTES);
+                edit_operation(state, node.id.as_str(), |operation| operation.message = error);
+            }
+            Some(StepResult::Succeeded) => {
+                conclude(state, context, node, StepResult::Succeeded, "")
+            }
+            Some(result) => conclude(state, context, node, result, error),
+            None if self.has_outdated_boot_id(state, node) => {
+                let error = "the agent did not reboot, because the restored snapshot has an earlier \
+                             boot ID for the node; restart the agent, so that it registers again";
+                postpone(state, context, node, error, 0);
+            }
+            None => postpone(state, context, node, error, 0),
+        }
+    }
+}
+
+/// Ends the current step of a node's operation.
+pub(crate) fn conclude(
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+    node: &Node,
+    result: StepResult,
+    message: &str,
+) {
+    let Some((operation, step)) = node.operation().and_then(|one| Some((one, one.step()?))) else {
+        return;
+    };
+    let (id, now) = (node.id.as_str(), context.now);
+    let finished = event(EventKind::OperationStepFinished, operation, message);
+    context.emit(finished.change("step", "", step).change("result", "", result));
+    // A lost node whose agent reported this failure is alive, so it gets time to send a heartbeat.
+    let is_just_back =
+        node.is_lost() && result == StepResult::Failed && context.actor.starts_with("agent");
+    let retry_at = is_just_back.then(|| now.plus_ms(state.settings.heartbeat_timeout_ms));
+    edit(state, id, |lifecycle| {
+        remember(lifecycle, step, result, now);
+        let Some(operation) = &mut lifecycle.operation else { return };
+        if operation.done.len() == MAX_FINISHED_STEPS {
+            operation.done.remove(0);
+        }
+        operation.done.push(FinishedStep {
+            step,
+            result,
+            at: now,
+            message: stored(message, MAX_REASON_BYTES),
+        });
+        operation.plan = match (step, result) {
+            (Step::LaunchReplacement, StepResult::Skipped) | (_, StepResult::Succeeded) => {
+                operation.plan.split_off(1)
+            }
+            (Step::Preflight, _) => vec![Step::Terminate],
+            _ => Vec::new(),
+        };
+        operation.retry_at = retry_at;
+        let has_report =
+            (step, result) == (Step::RepairHost, StepResult::Succeeded) && operation.is_confirmed;
+        operation.begin_step(now);
+        operation.is_confirmed = has_report;
+    });
+    if (step, result) == (Step::Preflight, StepResult::Succeeded) {
+        state.nodes.update(id, |record| record.awaits_preflight = false);
+    }
+    let next = state.nodes.get(id).and_then(|node| node.operation()?.step());
+    if next == Some(Step::Verify) && state.supports(Feature::Serving) {
+        await_scheduler(state, context, node, operation.cause);
+    }
+}
+
+/// Discards what the scheduler reported about a node before its machine was changed, so that the
+/// verification relies on a later poll.
+fn await_scheduler(state: &mut FleetState, context: &Context<'_>, node: &Node, cause: Cause) {
+    // An automatic repair keeps a scheduler fault, which records the repairs that did not help.
+    if node.unusable_for_good().is_some() && !matches!(cause, Cause::Planned | Cause::Operator) {
+        return;
+    }
+    let id = node.id.as_str();
+    let reason = "the workload scheduler has not been polled since the machine was changed";
+    record_scheduler_nodes::await_poll(state, context, id, reason, false);
+    edit(state, id, |lifecycle| {
+        lifecycle.conditions.retain(|one| one.source != ConditionSource::Scheduler);
+    });
+}
+
+/// Records a repair's result on the node, so that a failed repair leads to a stronger one.
+fn remember(lifecycle: &mut Lifecycle, step: Step, result: StepResult, now: LogTime) {
+    let Some(action) = step.repair() else { return };
+    let has_succeeded = result == StepResult::Succeeded;
+    if step == Step::Restart || (step == Step::RepairHost && result == StepResult::Failed) {
+        lifecycle.restarted_at = Some(now);
+    }
+    if step == Step::RepairHost {
+        lifecycle.host_reported_at = Some(now);
+    }
+    let by_operator = lifecycle.operation.as_ref().is_some_and(|one| one.cause == Cause::Operator);
+    let is_covered = |one: &Condition| match one.action() {
+        _ if one.class != ConditionClass::Fault => false,
+        _ if action == RepairAction::RepairHost => true,
+        Some(wanted) => wanted <= action,
+        None => by_operator,
+    };
+    if has_succeeded {
+        lifecycle.conditions.retain(|one| one.source != ConditionSource::Event || !is_covered(one));
+    }
+    let was_tried = match step {
+        Step::RepairHost => true,
+        Step::Restart => has_succeeded,
+        _ => result != StepResult::Skipped,
+    };
+    for condition in lifecycle.conditions.iter_mut().filter(|one| was_tried && is_covered(one)) {
+        condition.tried = condition.tried.max(Some(action));
+    }
+}
+
+/// Schedules the retry of a step that could not run, after at least `least_pause_ms`.
+pub(super) fn postpone(
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+    node: &Node,
+    error: &str,
+    least_pause_ms: u64,
+) {
+    let Some((operation, step)) = node.operation().and_then(|one| Some((one, one.step()?))) else {
+        return;
+    };
+    let error = if error.is_empty() { "no reason was given" } else { error };
+    let pause_ms = PAUSES_MS.get(operation.attempts as usize).copied();
+    let retry_at = context.now.plus_ms(pause_ms.unwrap_or(BLOCKED_PAUSE_MS).max(least_pause_ms));
+    let postponed = event(EventKind::OperationStepFinished, operation, error);
+    context.emit(postponed.change("step", "", step).change("result", "", "could-not-run"));
+    edit_operation(state, node.id.as_str(), |operation| {
+        operation.attempts = operation.attempts.saturating_add(1);
+        (operation.started_at, operation.command, operation.is_confirmed) = (None, None, false);
+        operation.retry_at = Some(retry_at);
+        operation.message = stored(error, MAX_REASON_BYTES);
+    });
+    if pause_ms.is_none() && operation.state != OperationState::Blocked {
+        block(state, context, node.id.as_str(), error);
+    }
+}
+
+pub(super) fn block(state: &mut FleetState, context: &mut Context<'_>, id: &str, reason: &str) {
+    edit_operation(state, id, |operation| {
+        let blocked = event(EventKind::OperationBlocked, operation, reason);
+        context.emit(blocked.change("state", operation.state, OperationState::Blocked));
+        operation.state = OperationState::Blocked;
+        operation.message = stored(reason, MAX_REASON_BYTES);
+    });
+}

@@ -1,0 +1,94 @@
+//! Continues a finished drain when it is requested again or its node has work again.
+
+use navarch_proto::fleet::{Accepted, ReopenDrain};
+
+use super::lifecycle::{Note, edit, settle_from};
+use crate::{
+    compat::feature::Feature,
+    event::{Context, EventKind},
+    node::{
+        apply::scheduling,
+        model::Node,
+        scheduling_state::{Drain, SchedulingState},
+    },
+    operation::model::Step,
+    outcome::Refusal,
+    proposal::shared,
+    state::FleetState,
+};
+
+pub(crate) fn apply(
+    proposal: &ReopenDrain,
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+) -> Result<Accepted, Refusal> {
+    let node = shared::node(state, &proposal.node_id)?;
+    shared::check_revision(&format!("node {}", node.id), proposal.node_revision, node.revision)?;
+    reopen(state, context, &node, &format!("the node has work again: {}", proposal.work));
+    Ok(shared::accepted_node(state, node.id.as_str()))
+}
+
+/// Notes a request to drain the node, so that its witnesses are asked again. Returns whether that
+/// continues a finished drain.
+pub(super) fn request(
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+    node: &Node,
+    reason: &str,
+) -> bool {
+    if state.supports(Feature::Occupancy) {
+        edit(state, node.id.as_str(), |one| one.drain_requested_at = Some(context.now));
+    }
+    reopen(state, context, node, reason)
+}
+
+/// Reopens a finished drain, and returns whether it did. Level 2 does so only for a webhook. If the
+/// drain was accepted or an operation is past it, it is not resent: a refusal would withdraw it.
+fn reopen(state: &mut FleetState, context: &mut Context<'_>, node: &Node, reason: &str) -> bool {
+    let SchedulingState::Draining(mut drain) = node.administrative else { return false };
+    let is_observed = state.supports(Feature::Occupancy);
+    let can_be_asked = match is_observed {
+        true => state.has_workload_system(node) || state.has_agent_witness(node),
+        false => state.has_webhook(node),
+    };
+    let reopens = drain.drained && can_be_asked && !state.is_leaving(node);
+    if reopens {
+        drain.accepted |= node.operation().is_some_and(|one| one.has_done(Step::Drain));
+        let next = SchedulingState::Draining(Drain { drained: false, ..drain });
+        scheduling::set_administrative(state, context, node, next, reason, EventKind::NodeDraining);
+        edit(state, node.id.as_str(), |lifecycle| {
+            let Some(hold) = &mut lifecycle.hold else { return };
+            // A refusal of the new drain must not end the maintenance.
+            hold.cordons = true;
+            // The deadline was meant for the jobs of the earlier drain.
+            if let Some(request) = &mut hold.drain {
+                request.deadline.take_if(|at| is_observed || *at <= context.now);
+            }
+        });
+    }
+    reopens
+}
+
+/// Ends the permission of an operator's drain, because the drain has found its node free.
+pub(crate) fn drop_deadline(state: &mut FleetState, id: &str) {
+    edit(state, id, |lifecycle| {
+        let requests = lifecycle.hold.iter_mut().filter_map(|hold| hold.drain.as_mut());
+        requests.for_each(|request| request.deadline = None);
+    });
+}
+
+/// Turns the operators' drains in a restored snapshot into cordons. Their nodes may have returned
+/// to service since, which a webhook cannot report.
+pub(crate) fn cordon_restored(state: &mut FleetState, context: &mut Context<'_>) {
+    let nodes = state.inactive_nodes().filter(|node| {
+        let has_drain = node.operator_hold().is_some_and(|hold| hold.drain.is_some());
+        has_drain && state.has_webhook(node) && !state.is_leaving(node)
+    });
+    for node in nodes.cloned().collect::<Vec<_>>() {
+        edit(state, node.id.as_str(), |lifecycle| {
+            lifecycle.hold.iter_mut().for_each(|hold| (hold.cordons, hold.drain) = (true, None));
+        });
+        let reason = "the drain is canceled: the fleet was restored from a snapshot".to_owned();
+        settle_from(state, context, &node, Note { kind: Some(EventKind::NodeCordoned), reason });
+    }
+}

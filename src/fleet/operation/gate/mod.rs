@@ -1,0 +1,301 @@
+//! The gate: the safety rules that decide whether a replacement launch, a drain, a repair or a
+//! termination may start now. They are checked when a step is planned and again when it is applied.
+
+mod orphans;
+mod planned;
+mod removal;
+mod rules;
+pub(crate) mod usage;
+
+use std::{collections::BTreeMap, fmt};
+
+use navarch_proto::fleet::Witness;
+
+use self::usage::Usage;
+use super::{
+    model::{Cause, Operation, Step},
+    need::Need,
+};
+use crate::{
+    compat::feature::Feature,
+    ids::PoolName,
+    instance::{model::Instance, state::InstanceState},
+    node::model::Node,
+    rollout::{id::RolloutId, load::RolloutLoad, model::Rollout},
+    state::FleetState,
+    time::LogTime,
+};
+
+named_enum! {
+    /// A safety rule that can block a step of an operation, such as a drain or a reboot.
+    GateRule {
+        /// The fleet awaits review after a restore, or another replica group has taken it over.
+        Suspended = "suspended",
+        /// The machine's provider is in observe (read-only) mode.
+        Observe = "observe",
+        /// The pool is paused.
+        Pause = "pause",
+        /// An operator has the node in maintenance, or ended the maintenance very recently.
+        Maintenance = "maintenance",
+        /// A breaker is open, or most of the pool is faulty.
+        Breaker = "breaker",
+        /// The step could not run, and its retry delay has not passed.
+        Backoff = "backoff",
+        /// The cloud's interruption is not imminent, and the machine may be running jobs.
+        NotNear = "not-near",
+        /// The rollout is paused, is waiting for its canary node, or is at its concurrency limit.
+        Rollout = "rollout",
+        /// The pool's disruption budget is used up.
+        Budget = "budget",
+        /// The pool needs the machine to stay at its target size.
+        Needed = "needed",
+        /// The node is reachable and has not been drained, so it may be running jobs.
+        NotDrained = "not-drained",
+        /// The node may have work, which the operation may not end yet.
+        Witness = "witness",
+    }
+}
+
+/// Shows that the safety rules allowed a step. Only `Gate` can create a permit, and every function
+/// that resets, reboots, restarts or terminates a machine requires one.
+#[derive(Debug)]
+pub struct Permit(());
+
+/// Why a step may not start now.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Denial {
+    /// The rule that denies the step.
+    pub rule: GateRule,
+    /// A human-readable reason. The text does not depend on the current time.
+    pub reason: String,
+    /// The time at which the rule stops applying, if that is known.
+    pub until: Option<LogTime>,
+}
+
+impl GateRule {
+    fn deny(self, reason: String, until: Option<LogTime>) -> Option<Denial> {
+        self.is_enforced().then_some(Denial { rule: self, reason, until })
+    }
+}
+
+impl fmt::Display for Denial {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(&self.reason)
+    }
+}
+
+/// Evaluates the safety rules against the fleet state at one point in time. It caches each pool's
+/// remaining disruption budget, so that checking many nodes scans each pool only once.
+pub struct Gate<'a> {
+    fleet: &'a FleetState,
+    now: LogTime,
+    usage: BTreeMap<PoolName, Usage>,
+    loads: BTreeMap<RolloutId, RolloutLoad>,
+    /// How many nodes this `Gate` has allowed a rollout to start on so far.
+    turns: usize,
+}
+
+/// A request to start one step of a node's operation.
+struct Request<'a> {
+    fleet: &'a FleetState,
+    now: LogTime,
+    node: &'a Node,
+    operation: &'a Operation,
+    step: Step,
+    witness: Witness,
+    /// The remaining disruption budget of the node's pool, or `None` without a configured pool.
+    usage: Option<Usage>,
+    planned: Option<Planned<'a>>,
+}
+
+/// The rollout that a requested step belongs to.
+#[derive(Clone, Copy)]
+struct Planned<'a> {
+    rollout: &'a Rollout,
+    load: &'a RolloutLoad,
+    /// How many of the rollout's nodes are in progress. Set only when starting on another node.
+    ahead: Option<usize>,
+}
+
+impl FleetState {
+    /// Returns an evaluator of the safety rules for this state at `now`.
+    pub fn gate(&self, now: LogTime) -> Gate<'_> {
+        Gate { fleet: self, now, usage: BTreeMap::new(), loads: BTreeMap::new(), turns: 0 }
+    }
+
+    /// Returns the reason if observe mode, a paused pool or an open circuit breaker stops the
+    /// node's operation. Even a step that has already started must then not kill jobs.
+    #[doc(hidden)]
+    pub fn stop_reason(&self, node: &Node, now: LogTime) -> Option<String> {
+        let (operation, step, witness) = (node.operation()?, Step::Drain, Witness::Unspecified);
+        let (usage, planned) = (None, None);
+        let request = Request { fleet: self, now, node, operation, step, witness, usage, planned };
+        let stops = [GateRule::Observe, GateRule::Pause, GateRule::Breaker];
+        Some(stops.into_iter().find_map(|rule| rules::check(rule, &request))?.reason)
+    }
+
+    /// Returns whether a repair of the node's fault could run, apart from the disruption budget.
+    pub(crate) fn may_repair_now(&self, node: &Node, now: LogTime) -> bool {
+        let stops = [
+            GateRule::Suspended,
+            GateRule::Observe,
+            GateRule::Pause,
+            GateRule::Maintenance,
+            GateRule::Breaker,
+        ];
+        self.with_repair(node, None, now, |request| {
+            stops.into_iter().all(|rule| rules::check(rule, request).is_none())
+        })
+    }
+
+    /// Evaluates a request to drain the node for a fault, whatever operation the node has.
+    fn with_repair<T>(
+        &self,
+        node: &Node,
+        usage: Option<Usage>,
+        now: LogTime,
+        evaluate: impl FnOnce(&Request<'_>) -> T,
+    ) -> T {
+        let (step, witness, planned) = (Step::Drain, Witness::Unspecified, None);
+        let operation = &Need::new(Cause::Fault, step, String::new()).to_operation(node, now);
+        evaluate(&Request { fleet: self, now, node, operation, step, witness, usage, planned })
+    }
+
+    /// Returns whether the instance's provider is in observe mode.
+    pub fn is_observed(&self, instance: &Instance) -> bool {
+        self.observes(instance.provider.as_str())
+    }
+
+    pub(crate) fn observes(&self, provider: &str) -> bool {
+        self.provider_spec(provider).is_some_and(navarch_proto::fleet::ProviderSpec::observes)
+    }
+}
+
+impl<'a> Gate<'a> {
+    pub(crate) fn fleet(&self) -> &'a FleetState {
+        self.fleet
+    }
+
+    pub(crate) fn now(&self) -> LogTime {
+        self.now
+    }
+
+    /// Returns whether so much of the node's pool is faulty that a common cause is likely.
+    pub(crate) fn is_part_of_mass_fault(&mut self, node: &Node) -> bool {
+        let usage = self.usage_of(node).copied();
+        self.fleet.with_repair(node, usage, self.now, |request| request.mass_fault().is_some())
+    }
+
+    /// Decides whether `step` of the node's operation may start now.
+    ///
+    /// # Errors
+    ///
+    /// Fails with the first rule that denies the step.
+    pub fn check(&mut self, node: &Node, step: Step, witness: Witness) -> Result<Permit, Denial> {
+        let Some(operation) = node.operation() else {
+            let reason = format!("node {} has no operation", node.id);
+            return Err(Denial { rule: GateRule::Needed, reason, until: None });
+        };
+        let (fleet, now) = (self.fleet, self.now);
+        let usage = self.usage_of(node).copied();
+        let planned = fleet.rollout_of(operation).map(|rollout| {
+            let load = self.load_of(rollout);
+            Planned { rollout, load, ahead: None }
+        });
+        let request = Request { fleet, now, node, operation, step, witness, usage, planned };
+        rules::first_denial(&request).map_or(Ok(Permit(())), Err)
+    }
+
+    /// Decides whether an instance may be marked for termination outside an operation. That is for
+    /// machines that have no node or have failed already, and for an operator's explicit request.
+    ///
+    /// # Errors
+    ///
+    /// Fails with the rule that denies the termination.
+    pub fn check_instance(&self, instance: &Instance, by_operator: bool) -> Result<Permit, Denial> {
+        if !self.fleet.supports(Feature::Operations) || !instance.is_live() {
+            return Ok(Permit(()));
+        }
+        rules::observed(self.fleet, instance.provider.as_str()).map_or(Ok(()), Err)?;
+        let pool = self.fleet.pool(instance.pool.as_str()).filter(|_| !by_operator);
+        pool.and_then(|pool| rules::paused(pool)).map_or(Ok(()), Err)?;
+        let node = self.fleet.node_of_instance(instance.id.as_str());
+        let denial = node.filter(|node| !by_operator && !node.is_gone()).and_then(|node| {
+            let reason = format!("node {} is on the machine and may be running jobs", node.id);
+            GateRule::NotDrained.deny(reason, None)
+        });
+        denial.map_or(Ok(Permit(())), Err)
+    }
+
+    /// Decides whether the provider may be called now for a step that is already in the Raft log.
+    ///
+    /// # Errors
+    ///
+    /// Fails with the rule that denies the provider call.
+    pub fn check_call(&mut self, instance: &Instance, step: Step) -> Result<Permit, Denial> {
+        rules::observed(self.fleet, instance.provider.as_str()).map_or(Ok(()), Err)?;
+        match self.fleet.node_of_instance(instance.id.as_str()) {
+            _ if step == Step::Terminate && instance.state != InstanceState::Terminating => {
+                let reason = format!("instance {} is {}", instance.id, instance.state);
+                Err(Denial { rule: GateRule::Needed, reason, until: None })
+            }
+            // The node's work is not checked here: the call also needs a `Clearance`.
+            Some(node) if step != Step::Terminate && self.fleet.supports(Feature::Operations) => {
+                self.check(node, step, Witness::Idle)
+            }
+            _ => Ok(Permit(())),
+        }
+    }
+
+    /// Counts a step that is about to be proposed against its pool's disruption budget.
+    pub fn charge(&mut self, node: &Node) {
+        let fleet = self.fleet;
+        if let Some(operation) = node.operation().filter(|one| one.cause == Cause::Planned) {
+            return self.charge_drain(operation);
+        }
+        let operation = node.operation().filter(|one| !fleet.has_begun(node, one));
+        if let Some((operation, usage)) = operation.zip(self.usage_of(node))
+            && !matches!(
+                operation.cause,
+                Cause::ScaleDown | Cause::Orphan | Cause::Preflight | Cause::NotJoined
+            )
+        {
+            usage.charge(operation.cause);
+        }
+    }
+
+    /// Returns how many nodes rollouts may have in progress within the disruption budget of the
+    /// node's pool, or `None` if the node has no configured pool.
+    pub fn planned_budget(&mut self, node: &Node) -> Option<usize> {
+        self.usage_of(node).map(|usage| usage.at_once)
+    }
+
+    /// Returns by how many machines the node's pool exceeds its target, not counting those that are
+    /// leaving without a replacement. The result is negative if the pool will be short.
+    pub fn surplus(&mut self, node: &Node) -> i64 {
+        self.usage_of(node).map_or(0, |usage| usage.surplus)
+    }
+
+    /// Returns how many machines a scale-down may remove from a pool: `surplus`, minus the machines
+    /// that other operations will terminate and that have no replacement yet.
+    pub fn removable(&self, pool: &str, surplus: usize) -> usize {
+        let in_pool = |node: &Node| node.pool.as_ref().is_some_and(|name| name.as_str() == pool);
+        let leaving = self.fleet.tracked_nodes().filter(|node| {
+            GateRule::Needed.is_enforced() && in_pool(node) && self.fleet.leaves_unreplaced(node)
+        });
+        surplus.saturating_sub(leaving.count())
+    }
+
+    /// Adjusts the pool's cached count of surplus machines for a step that is about to be proposed.
+    pub fn add_surplus(&mut self, node: &Node, machines: i64) {
+        if let Some(usage) = self.usage_of(node) {
+            usage.surplus += machines;
+        }
+    }
+
+    fn usage_of(&mut self, node: &Node) -> Option<&mut Usage> {
+        let (fleet, now) = (self.fleet, self.now);
+        let pool = fleet.pool(node.pool.as_ref()?.as_str())?;
+        Some(self.usage.entry(pool.name.clone()).or_insert_with(|| Usage::of(fleet, pool, now)))
+    }
+}

@@ -1,0 +1,179 @@
+//! Detects from the fleet state that an operation's step, such as a drain, has finished.
+
+use navarch_proto::fleet::not_ready::Verdict;
+
+use super::{
+    model::{Cause, Operation, OperationState, Step, StepResult},
+    projection::DRAIN_LIMIT_MS,
+    transition::Transition,
+};
+use crate::{
+    compat::feature::Feature,
+    health::condition::{Condition, ConditionSource},
+    instance::state::InstanceState,
+    node::{model::Node, scheduling_state::SchedulingState},
+    state::FleetState,
+    time::LogTime,
+};
+
+/// How long a repair's verification waits for a conclusive health report, on top of the check
+/// interval, before it counts as blocked: 15 minutes, longer than a GPU driver takes to start.
+const VERIFY_WITHIN_MS: u64 = 900_000;
+/// How much longer than the leader an operation waits for a node's scheduler, before it counts as
+/// blocked: five minutes. The leader gives no verdict while it cannot poll the scheduler.
+const VERDICT_WITHIN_MS: u64 = 300_000;
+
+impl FleetState {
+    /// Returns the result of the operation's current step, unless a node command reports it.
+    pub(crate) fn step_result(
+        &self,
+        node: &Node,
+        operation: &Operation,
+        step: Step,
+        now: LogTime,
+    ) -> Option<Transition> {
+        let conclude =
+            |result, message: &str| Some(Transition::Conclude(result, message.to_owned()));
+        let is_stranded = node.is_lost() && !self.expects_silence(operation, now);
+        match step {
+            Step::LaunchReplacement if let Some(rollout) = self.rollout_of(operation) => {
+                match self.successor_result(rollout.member(node.id.as_str())?, now) {
+                    Some(Ok(message)) => conclude(StepResult::Succeeded, &message),
+                    Some(Err(message)) => conclude(StepResult::Failed, &message),
+                    None => self.overdue_replacement(node, operation, now),
+                }
+            }
+            Step::LaunchReplacement => match self.serving_replacement(node) {
+                Some(id) => conclude(StepResult::Succeeded, &format!("instance {id} is running")),
+                None if self.rank(node, operation.cause, now) == (false, Cause::Interruption) => {
+                    conclude(
+                        StepResult::Skipped,
+                        "the cloud will interrupt the machine too soon to wait for a replacement",
+                    )
+                }
+                None => self.overdue_replacement(node, operation, now),
+            },
+            Step::Drain => drain_result(node, operation, now),
+            Step::AwaitCloud if node.interruption(&self.settings, now).is_none() => {
+                // The wait succeeds only if the cloud's interruption occurred, not if withdrawn.
+                let has_passed = node.conditions().iter().any(|one| one.is_expired(now));
+                (has_passed || node.registered_at > operation.created_at).then_some(())?;
+                conclude(StepResult::Succeeded, "the cloud's interruption notice has ended")
+            }
+            Step::ResetGpu | Step::Reboot if is_stranded && operation.cause == Cause::Operator => {
+                conclude(StepResult::Skipped, "the node sends no heartbeats")
+            }
+            Step::Reboot if is_stranded && operation.explains_outage() => {
+                conclude(StepResult::Failed, "the node sends no heartbeats")
+            }
+            Step::Verify if is_stranded => {
+                conclude(StepResult::Failed, "the node sends no heartbeats")
+            }
+            Step::Verify => self.verification(node, operation, now),
+            _ => None,
+        }
+    }
+
+    /// Returns the ID of the node's replacement once it is running, has passed its preflight check
+    /// and is ready in its scheduler. A node that is serving gives way only to one that is too.
+    fn serving_replacement(&self, node: &Node) -> Option<&str> {
+        let new = self.instance(self.instance_of(node)?.replaced_by.as_ref()?.as_str())?;
+        let must_serve = self.supports(Feature::Serving) && self.is_serving(node);
+        let is_checked = self.node_of_instance(new.id.as_str()).is_none_or(|one| {
+            !one.awaits_preflight
+                && self.not_ready(one).is_none()
+                && (!must_serve || self.is_serving(one))
+        });
+        (new.state == InstanceState::Running && is_checked).then_some(new.id.as_str())
+    }
+
+    /// Blocks an operation whose replacement machine has long been running without serving.
+    fn overdue_replacement(
+        &self,
+        node: &Node,
+        operation: &Operation,
+        now: LogTime,
+    ) -> Option<Transition> {
+        let new = self.instance(self.instance_of(node)?.replaced_by.as_ref()?.as_str())?;
+        let new_node = self.node_of_instance(new.id.as_str())?;
+        let is_overdue = self.supports(Feature::Serving)
+            && new.state == InstanceState::Running
+            && !self.is_serving(new_node)
+            && self.is_verdict_overdue(new_node, new.state_since, now);
+        (is_overdue && operation.state != OperationState::Blocked).then(|| {
+            let why = new_node.unusable().map_or("its node is unhealthy", |one| &one.reason);
+            Transition::Block(format!("replacement {} cannot run jobs: {why}", new.id))
+        })
+    }
+
+    fn is_verdict_overdue(&self, node: &Node, since: LogTime, now: LogTime) -> bool {
+        since.plus_ms(self.scheduler_wait_ms(node).saturating_add(VERDICT_WITHIN_MS)) <= now
+    }
+
+    fn verification(&self, node: &Node, operation: &Operation, now: LogTime) -> Option<Transition> {
+        let has_report = operation.is_confirmed || self.settings.enabled_health_checks.is_empty();
+        let repairs_faults =
+            matches!(operation.cause, Cause::Fault | Cause::Operator | Cause::Planned);
+        let is_certain = |one: &&Condition| {
+            one.source == ConditionSource::Event || self.is_confirmed(node, one, now)
+        };
+        let is_in_doubt = |one: &&Condition| {
+            let is_watched = one.tried.is_some() || one.repair.is_some();
+            one.may_be_fault() && (is_watched || operation.cause == Cause::Planned)
+        };
+        let doubt = node.conditions().iter().find(is_in_doubt).filter(|_| repairs_faults);
+        let reason = match (node.faults().find(is_certain).filter(|_| repairs_faults), doubt) {
+            _ if !has_report || node.is_lost() => "the agent has sent no health report".to_owned(),
+            (Some(fault), _) => {
+                return Some(Transition::Conclude(StepResult::Failed, fault.description()));
+            }
+            (None, None) => return self.scheduler_verification(node, operation, now),
+            (None, Some(doubt)) => format!("health check {} has no clear result", doubt.rule),
+        };
+        let within_ms = VERIFY_WITHIN_MS.saturating_add(self.settings.health_check_interval_ms);
+        let is_overdue = operation.started_at?.plus_ms(within_ms) <= now;
+        (is_overdue && operation.state != OperationState::Blocked)
+            .then_some(Transition::Block(reason))
+    }
+
+    /// Verifies a healthy node, which is serving as soon as its scheduler can use it.
+    fn scheduler_verification(
+        &self,
+        node: &Node,
+        operation: &Operation,
+        now: LogTime,
+    ) -> Option<Transition> {
+        let Some(unusable) = node.unusable().filter(|_| self.supports(Feature::Serving)) else {
+            return Some(Transition::Conclude(StepResult::Succeeded, String::new()));
+        };
+        // The verdict on a node that must join its scheduler becomes a condition first, so that the
+        // next repair is planned for it.
+        let awaits_condition =
+            self.not_ready(node).is_some_and(|one| one.verdict() == Verdict::Fault)
+                && node.conditions().iter().all(|one| one.source != ConditionSource::Scheduler);
+        if node.unusable_for_good().is_some() && !awaits_condition {
+            return Some(Transition::Conclude(StepResult::Failed, unusable.reason.clone()));
+        }
+        let is_overdue = self.is_verdict_overdue(node, operation.started_at?, now);
+        (is_overdue && operation.state != OperationState::Blocked)
+            .then(|| Transition::Block(unusable.reason.clone()))
+    }
+}
+
+/// Returns the drain step's result, if any. A lost node's drain without a deadline is blocked after
+/// an hour, so that an operator decides whether the node's jobs are still running.
+fn drain_result(node: &Node, operation: &Operation, now: LogTime) -> Option<Transition> {
+    let SchedulingState::Draining(drain) = node.administrative else { return None };
+    let is_long = operation.started_at?.plus_ms(DRAIN_LIMIT_MS) <= now;
+    if drain.drained {
+        return Some(Transition::Conclude(StepResult::Succeeded, String::new()));
+    }
+    let is_stuck = operation.cause == Cause::Unreachable && is_long && drain.deadline.is_none();
+    (is_stuck && operation.state != OperationState::Blocked).then(|| {
+        Transition::Block(
+            "the workload system has not reported the lost node as drained for an hour; if its \
+             jobs are dead, run `navarch instance terminate --force`"
+                .to_owned(),
+        )
+    })
+}

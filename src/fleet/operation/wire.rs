@@ -1,0 +1,264 @@
+//! Converts a node's conditions, cordons and operations to API messages.
+
+use navarch_proto::{
+    api::{NodeCondition, NodeHold, OperationInfo, OperationStep},
+    fleet::{Witness, not_ready::Verdict},
+};
+
+use super::{
+    gate::Gate,
+    model::{Cause, Operation, OperationState, Step},
+};
+use crate::{
+    compat::feature::Feature,
+    health::condition::Condition,
+    node::{liveness::Liveness, model::Node, scheduling_state::SchedulingState},
+    rollout::model::RolloutState::Paused,
+    scheduler::readiness::SCHEDULER_RULE,
+    state::FleetState,
+    time::LogTime,
+};
+
+impl Condition {
+    fn to_info(&self, now: LogTime) -> NodeCondition {
+        NodeCondition {
+            class: self.class.to_string(),
+            source: self.source.to_string(),
+            rule: self.rule.to_string(),
+            component: self
+                .event
+                .as_ref()
+                .map_or(&*self.component, |event| &event.gpu_uuid)
+                .to_owned(),
+            message: self.message.to_string(),
+            unknown: self.is_unknown,
+            action: self.action().map_or("", |action| action.name()).to_owned(),
+            first_seen: Some(self.first_seen.to_timestamp()),
+            last_seen: Some(self.last_seen.to_timestamp()),
+            count: self.count,
+            interrupts_at: self.interrupts_at().map(LogTime::to_timestamp),
+            overridden: self.is_overridden(now),
+        }
+    }
+}
+
+/// Returns the reason for a cordon that the node's scheduler set automatically, if any.
+fn scheduler_fault(node: &Node) -> Option<&str> {
+    let status = node.scheduler.as_deref().filter(|status| status.is_automatic)?;
+    Some(&*status.cordoned_by_others).filter(|reason| !reason.is_empty())
+}
+
+impl FleetState {
+    /// Returns all of a node's conditions, including a loss of heartbeats and a state that its
+    /// scheduler set.
+    pub fn conditions_info(&self, node: &Node, now: LogTime) -> Vec<NodeCondition> {
+        if !self.has_operations() || node.is_gone() {
+            return Vec::new();
+        }
+        let other = |class: &str, source: &str, message: &str| NodeCondition {
+            class: class.to_owned(),
+            source: source.to_owned(),
+            message: message.to_owned(),
+            count: 1,
+            ..NodeCondition::default()
+        };
+        let mut all: Vec<_> = node.conditions().iter().map(|one| one.to_info(now)).collect();
+        match node.unusable() {
+            Some(one) if one.verdict() == Verdict::Fault && self.not_ready(node).is_some() => {}
+            Some(one) => all.push(NodeCondition {
+                rule: SCHEDULER_RULE.to_owned(),
+                first_seen: Some(LogTime::from_ms(one.since_ms).to_timestamp()),
+                ..other(
+                    if scheduler_fault(node).is_some() { "fault" } else { "advisory" },
+                    "scheduler",
+                    &one.reason,
+                )
+            }),
+            None => all.extend(scheduler_fault(node).map(|why| other("fault", "scheduler", why))),
+        }
+        if let Liveness::Lost(loss) = &node.liveness {
+            let first_seen = Some(loss.at.to_timestamp());
+            all.push(NodeCondition {
+                first_seen,
+                ..other("unreachable", "heartbeat", &loss.reason)
+            });
+        }
+        all
+    }
+
+    /// Returns every reason for which a node accepts no work.
+    pub fn holds_info(&self, node: &Node, now: LogTime) -> Vec<NodeHold> {
+        if !self.has_operations() || node.is_gone() {
+            return Vec::new();
+        }
+        let hold = |owner: &str, name: &str, reason: &str, since: Option<LogTime>| NodeHold {
+            owner: owner.to_owned(),
+            name: name.to_owned(),
+            reason: reason.to_owned(),
+            since: since.map(LogTime::to_timestamp),
+            until: None,
+        };
+        let mut all = Vec::from_iter(node.operator_hold().map(|one| NodeHold {
+            until: one.until.map(LogTime::to_timestamp),
+            ..hold("operator", &one.actor, &one.reason, Some(one.since))
+        }));
+        if let (Some(status), since @ Some(_)) =
+            (&node.scheduler, node.lifecycle().scheduler_hold_since)
+        {
+            all.push(hold("scheduler", "", &status.cordoned_by_others, since));
+        }
+        let conditions = node.conditions().iter().filter(|one| one.holds(&self.settings, now));
+        all.extend(
+            conditions.map(|one| hold("condition", &one.rule, &one.message, Some(one.first_seen))),
+        );
+        all.extend(
+            scheduler_fault(node).map(|reason| hold("condition", "scheduler", reason, None)),
+        );
+        if let Some(one) = node.operation().filter(|one| one.holds_node()) {
+            all.push(hold("operation", &one.id.to_string(), &one.reason, Some(one.created_at)));
+        }
+        let spare = |since| hold("spare", "", &node.administrative_reason, Some(since));
+        all.extend(node.spare_since.map(spare));
+        all
+    }
+
+    /// Returns an operation's API message. Reuse `gate` across a response: it caches pool scans.
+    pub fn operation_info(&self, operation: &Operation, gate: &mut Gate<'_>) -> OperationInfo {
+        let mut info = OperationInfo { jobs: self.jobs_of(operation.id), ..operation.to_info() };
+        let node =
+            self.node(operation.node_id.as_str()).filter(|_| operation.finished_at.is_none());
+        let Some((node, step)) = node.zip(operation.step()) else { return info };
+        info.pool = node.pool.as_ref().map(ToString::to_string).unwrap_or_default();
+        info.step = step.to_string();
+        let replacement = self.instance_of(node).and_then(|one| one.replaced_by.as_ref());
+        let is_running = match step {
+            Step::LaunchReplacement => replacement.is_some(),
+            _ => operation.started_at.is_some(),
+        };
+        if is_running {
+            let (message, deadline) = self.activity(node, operation, step);
+            if operation.state != OperationState::Blocked || operation.message.is_empty() {
+                info.message = message;
+            }
+            info.deadline = deadline.map(LogTime::to_timestamp);
+            if let Some(current) = info.steps.get_mut(operation.done.len()) {
+                "running".clone_into(&mut current.state);
+                current.at = operation.started_at.map(LogTime::to_timestamp);
+            }
+            return info;
+        }
+        if operation.state == OperationState::Running {
+            "waiting".clone_into(&mut info.state);
+        }
+        // Only the leader knows the node's work, which it names in `waits_for`.
+        let is_observed = operation.cause == Cause::Unreachable || step.ends_work();
+        let witness = if is_observed { Witness::Idle } else { Witness::Unspecified };
+        if step.ends_work() && !operation.waits_for.is_empty() {
+            let deadline = self.operation_deadline(node, operation, gate.now());
+            info.deadline = deadline.map(LogTime::to_timestamp);
+        }
+        (info.message, info.next_at) = match gate.check(node, step, witness) {
+            Err(denial) => (denial.reason, denial.until.map(LogTime::to_timestamp)),
+            Ok(_) if operation.waits_for.is_empty() => (format!("{step} is about to start"), None),
+            Ok(_) => (operation.waits_for.to_string(), None),
+        };
+        info
+    }
+
+    /// Describes a running step, and returns its deadline.
+    fn activity(
+        &self,
+        node: &Node,
+        operation: &Operation,
+        step: Step,
+    ) -> (String, Option<LogTime>) {
+        let command = operation.command.as_ref().and_then(|id| self.command(id.as_str()));
+        let deadline = command.map(|command| command.deadline);
+        let work = node.scheduler.as_ref().map_or("", |status| &status.waits_for);
+        let text = match (step, node.administrative) {
+            (Step::Drain, _) if operation.cause == Cause::NotJoined && work.is_empty() => {
+                "waiting for the scheduler to confirm that the machine runs no work"
+            }
+            (Step::Drain, SchedulingState::Draining(_)) => {
+                let work = if work.is_empty() { "the node's work" } else { work };
+                let own = operation.drain.and_then(|one| one.deadline);
+                let deadline = self.operation_deadline(node, operation, self.log_time());
+                let stop = own.filter(|_| deadline.is_none());
+                let paused = self.rollout_of(operation).filter(|one| one.state == Paused);
+                let paused = paused.map(|one| format!("rollout {} is paused", one.id));
+                let stop = stop.and_then(|_| self.stop_reason(node, self.log_time()).or(paused));
+                let note = stop.map(|why| format!("; the drain's deadline is suspended: {why}"));
+                let text = format!("waiting for {work} to end{}", note.unwrap_or_default());
+                return (text, deadline);
+            }
+            (Step::LaunchReplacement, _) => {
+                let id = self.instance_of(node).and_then(|one| one.replaced_by.as_ref());
+                let id = id.map_or("", |id| id.as_str());
+                let why = self.node_of_instance(id).and_then(|new| new.unusable());
+                let why = why.map(|one| format!(": {}", one.reason)).unwrap_or_default();
+                &format!("waiting for instance {id} to accept work{why}")
+            }
+            (Step::Drain, _) => "waiting for the node's work to end",
+            (Step::AwaitIdle, _) => {
+                let text = "waiting until no process uses the GPUs".to_owned();
+                return (text, operation.drain.and_then(|drain| drain.deadline));
+            }
+            (Step::Run, _) => "waiting for the agent to finish the rollout's program",
+            (Step::Preflight, _) => "waiting for the agent to finish the preflight check",
+            (Step::Check, _) => "waiting for the result of the active check",
+            (Step::ResetGpu, _) => "waiting for the agent to reset the GPUs, once they are idle",
+            (Step::Reboot, _) => {
+                "waiting for the agent to reboot the machine, once its GPUs are idle"
+            }
+            (Step::Restart, _) => "waiting for the provider to restart the machine",
+            (Step::RepairHost, _) => "waiting for the provider to repair the host",
+            (Step::AwaitCloud, _) => "waiting for the cloud's announced interruption to end",
+            (Step::Verify, _) if let Some(one) = node.unusable() => {
+                &format!("waiting until the scheduler can use the node: {}", one.reason)
+            }
+            (Step::Verify, _) => "waiting for a health report",
+            (Step::Terminate, _) => "waiting for the provider to confirm the termination",
+        };
+        // While the agent waits for idle GPUs, what matters is when it stops waiting. Level 2 shows
+        // the step's timeout, as release 0.3.0 does.
+        let drain = operation.drain.filter(|_| self.supports(Feature::Occupancy));
+        let of_jobs = drain.and_then(|drain| drain.running_deadline());
+        let of_jobs = of_jobs
+            .filter(|at| matches!(step, Step::ResetGpu | Step::Reboot) && *at > self.log_time());
+        (text.to_owned(), of_jobs.into_iter().chain(deadline).min())
+    }
+}
+
+impl Operation {
+    /// Builds the API message from the operation record alone, without reading the fleet state.
+    fn to_info(&self) -> OperationInfo {
+        let done = self.done.iter().map(|one| OperationStep {
+            name: one.step.to_string(),
+            state: one.result.to_string(),
+            at: Some(one.at.to_timestamp()),
+            message: one.message.to_string(),
+        });
+        let planned = self.plan.iter().map(|step| OperationStep {
+            name: step.to_string(),
+            state: "pending".to_owned(),
+            ..OperationStep::default()
+        });
+        OperationInfo {
+            id: self.id.to_string(),
+            node_id: self.node_id.to_string(),
+            pool: self.pool.as_ref().map(ToString::to_string).unwrap_or_default(),
+            cause: self.cause.to_string(),
+            rollout_id: self.rollout.map(|id| id.to_string()).unwrap_or_default(),
+            actor: self.actor.to_string(),
+            reason: self.reason.to_string(),
+            conditions: self.conditions.clone(),
+            state: self.state.to_string(),
+            steps: done.chain(planned).collect(),
+            message: self.message.to_string(),
+            attempts: self.attempts,
+            created_at: Some(self.created_at.to_timestamp()),
+            finished_at: self.finished_at.map(LogTime::to_timestamp),
+            ..OperationInfo::default()
+        }
+    }
+}

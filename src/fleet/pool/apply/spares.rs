@@ -1,0 +1,163 @@
+//! Reservation and activation of spares. Each proposal rechecks the counts, so a stale plan cannot
+//! use a spare twice or too early. Requires level 1.
+
+use std::sync::Arc;
+
+use navarch_proto::fleet::{Accepted, ActivateSpare, ReserveSpare};
+
+use crate::{
+    compat::feature::Feature,
+    event::{Context, Event, EventKind, Subject},
+    ids::PoolName,
+    instance::{model::Instance, state::InstanceState},
+    node::{apply::scheduling, model::Node, scheduling_state::SchedulingState},
+    operation::apply::lifecycle,
+    outcome::Refusal,
+    proposal::shared,
+    state::FleetState,
+    wording::wording,
+};
+
+pub(crate) fn reserve(
+    proposal: &ReserveSpare,
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+) -> Result<Accepted, Refusal> {
+    let id = shared::node(state, &proposal.node_id)?.id.clone();
+    if !reserve_if_surplus(state, context, id.as_str()) {
+        return Err(Refusal::stale(format!(
+            "node {id} is not active, or its pool does not need another spare"
+        )));
+    }
+    Ok(shared::accepted_node(state, id.as_str()))
+}
+
+/// Makes an active node a spare if its pool does not need the node in service. Proposals that make
+/// a node active call this function, so that no scheduler briefly sees the node as active.
+pub(crate) fn reserve_if_surplus(
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+    node_id: &str,
+) -> bool {
+    let Some(node) = state.node(node_id).filter(|node| !node.wants_attention()).cloned() else {
+        return false;
+    };
+    let running = state.instance_of(&node).filter(|one| one.state == InstanceState::Running);
+    let pool = running.and_then(|instance| state.pool(instance.pool.as_str()));
+    let Some(pool) = pool.filter(|pool| state.should_become_spare(pool, &node)) else {
+        return false;
+    };
+    let reason = format!("reserved as a spare of pool {}", pool.name);
+    scheduling::set_administrative(
+        state,
+        context,
+        &node,
+        SchedulingState::Cordoned,
+        &reason,
+        EventKind::NodeCordoned,
+    );
+    state.nodes.update(node_id, |record| record.spare_since = Some(context.now));
+    context.emit(Event::new(EventKind::SpareReserved, Subject::Node(node_id)).reason(&reason));
+    if let Some(totals) = state.spare_totals_mut(&node)
+        && !totals.activated_ms.is_empty()
+    {
+        let covered_ms = context.now.as_ms().saturating_sub(totals.activated_ms.remove(0));
+        totals.covered_gpu_ms =
+            totals.covered_gpu_ms.saturating_add(covered_ms.saturating_mul(node.gpu_count.into()));
+    }
+    true
+}
+
+pub(crate) fn activate(
+    proposal: &ActivateSpare,
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+) -> Result<Accepted, Refusal> {
+    let (node, pool) =
+        (shared::node(state, &proposal.node_id)?, shared::pool(state, &proposal.pool)?);
+    let instance = state
+        .instance_of(&node)
+        .filter(|one| one.state == InstanceState::Running && !one.is_being_replaced());
+    let Some(instance) = instance.filter(|_| node.is_ready_spare()).cloned() else {
+        return Err(Refusal::stale(format!("node {} is not a ready spare", node.id)));
+    };
+    let vacancies = state.vacancies(&pool);
+    let is_moved =
+        vacancies == 0 && state.misplaced_spare(&pool).is_some_and(|one| one.id == node.id);
+    let exchanged = match state.shared_spare(&pool) {
+        _ if instance.pool == pool.name && (vacancies > 0 || is_moved) => None,
+        Some((lender, exchanged)) if lender.name == instance.pool => exchanged.cloned(),
+        _ => {
+            return Err(Refusal::stale(format!(
+                "pool {} does not need spare {}",
+                pool.name, node.id
+            )));
+        }
+    };
+    let reason = if is_moved {
+        format!("pool {} needs its spare in another NVLink domain", pool.name)
+    } else {
+        wording!(state.level(), spare_activated(&pool.name, pool.target - vacancies, pool.target))
+    };
+    lifecycle::interrupt_check(state, context, &node, &reason);
+    scheduling::set_administrative(
+        state,
+        context,
+        &node,
+        SchedulingState::Active,
+        &reason,
+        EventKind::NodeUncordoned,
+    );
+    if !is_moved {
+        count_activation(state, &node, instance.pool.as_str());
+    }
+    if instance.pool != pool.name {
+        move_instance(state, context, &instance, &pool.name);
+    }
+    if let Some(exchanged) = exchanged {
+        move_instance(state, context, &exchanged, &instance.pool);
+    }
+    context.emit(
+        Event::new(EventKind::SpareActivated, Subject::Node(node.id.as_str())).reason(&reason),
+    );
+    Ok(shared::accepted_node(state, node.id.as_str()))
+}
+
+fn count_activation(state: &mut FleetState, node: &Node, pool: &str) {
+    let wanted = state.pool(pool).map_or(0, |one| state.wanted_spares(pool, one.target)) as usize;
+    let (lacking, now) =
+        (wanted.saturating_sub(state.ready_spares(pool).count()), state.log_time());
+    if let Some(totals) = state.spare_totals_mut(node) {
+        totals.activations = totals.activations.saturating_add(1);
+        totals.activated_ms.push(now.as_ms());
+        // Activation times are kept only for spares that will be replenished. A pool at its maximum
+        // size has no room for new spares.
+        totals.activated_ms.truncate(lacking);
+    }
+}
+
+/// Moves an instance to another pool. Its cost so far is charged to the old pool.
+fn move_instance(
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+    instance: &Arc<Instance>,
+    pool: &PoolName,
+) {
+    let (id, level, now) = (instance.id.as_str(), state.level(), context.now);
+    if let Some(node) = state.node_of_instance(id).cloned() {
+        state
+            .nodes
+            .update(node.id.as_str(), |record| record.enter_pool(Some(pool.clone()), level, now));
+    }
+    state.record_final_cost(instance, 0);
+    state.instances.remove(id);
+    state.instances.insert(Instance {
+        pool: pool.clone(),
+        rented_at: Some(now),
+        launched_with: state.settings_of(instance).filter(|_| state.supports(Feature::Drift)),
+        revision: instance.revision.next(),
+        ..Instance::clone(instance)
+    });
+    let event = Event::new(EventKind::InstanceMoved, Subject::Instance(id));
+    context.emit(event.reason("the pools share spares").change("pool", &instance.pool, pool));
+}

@@ -1,0 +1,10 @@
+//! Pools: their targets, metrics and spares.
+
+pub(crate) mod apply;
+pub(crate) mod codec;
+pub(crate) mod cooldown;
+pub(crate) mod metrics;
+pub(crate) mod model;
+mod queries;
+pub(crate) mod spares;
+mod wire;

@@ -1,0 +1,296 @@
+//! Warm spares: machines beyond a pool's target that are cordoned until the pool lacks a node.
+//!
+//! A pool tracks how many spares it needs, not which nodes. A spare is activated while fewer nodes
+//! than the target are in service, and a node becomes a spare while more are. A repaired or
+//! replacement machine therefore becomes the next spare.
+
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
+
+use navarch_proto::api::{NodeStatus, SparesInfo};
+
+use super::model::Pool;
+use crate::{
+    compat::feature::Feature,
+    cost::model::cost_by_day,
+    instance::{model::Instance, state::InstanceState},
+    node::{model::Node, scheduling_state::SchedulingState},
+    state::FleetState,
+    time::LogTime,
+};
+
+impl Node {
+    /// Returns whether the node is a spare that can be activated immediately.
+    pub fn is_ready_spare(&self) -> bool {
+        self.spare_since.is_some()
+            && self.status() == NodeStatus::Cordoned
+            && !self.is_cordoned_by_others()
+            && self.unusable().is_none()
+            && self.operation().is_none_or(|operation| operation.rollout.is_none())
+    }
+
+    /// Returns whether the node is a spare, or was one until its current drain. Such a node has no
+    /// jobs.
+    pub(crate) fn is_idle_as_spare(&self) -> bool {
+        let drains = matches!(self.administrative, SchedulingState::Draining(_));
+        self.spare_since.is_some() || (drains && self.spare_before_drain)
+    }
+}
+
+impl FleetState {
+    /// Returns a pool's desired size: its target, its spares, and extra machines that cover for
+    /// those cut off by a long switch or NVLink outage.
+    pub fn wanted_size(&self, pool: &Pool) -> u32 {
+        let size = pool.target + self.wanted_spares(pool.name.as_str(), pool.target);
+        size + self.wanted_substitutes(pool.name.as_str(), size)
+    }
+
+    /// Returns a pool's desired spare count. Spares only use the room between `target` and
+    /// `max_nodes`.
+    pub fn wanted_spares(&self, pool: &str, target: u32) -> u32 {
+        let spec = self.pool_spec(pool).filter(|spec| !spec.retiring);
+        let Some(spec) = spec else { return 0 };
+        let domains = self.lacking_spares(pool).map_or(1, |domains| count(domains.keys()));
+        spec.spares.saturating_mul(domains).min(spec.max_nodes.saturating_sub(target))
+    }
+
+    /// Returns each NVLink domain's shortfall of ready spares (negative for a surplus), omitting
+    /// domains too small for spares. Returns `None` unless the pool keeps spares per domain.
+    fn lacking_spares<'a>(&'a self, pool: &'a str) -> Option<BTreeMap<&'a str, i64>> {
+        let wanted = self.pool_spec(pool).filter(|spec| spec.spares_per_nvlink_domain)?.spares;
+        let mut domains = BTreeMap::<_, (u32, i64)>::new();
+        let running = self.nodes.in_pool(pool).filter(|node| {
+            self.instance_of(node).is_some_and(|one| one.state == InstanceState::Running)
+        });
+        for (domain, node) in running.filter_map(|node| Some((node.nvlink_domain()?, node))) {
+            let (size, lacking) = domains.entry(domain).or_insert((0, wanted.into()));
+            *size += 1;
+            *lacking -= i64::from(node.is_ready_spare() && !self.is_in_outage(node));
+        }
+        let large = domains.into_iter().filter(|(_, (size, _))| *size > wanted);
+        Some(large.map(|(domain, (_, lacking))| (domain, lacking)).collect())
+    }
+
+    /// Returns a predicate for the nodes that may become spares: those in service and, if the pool
+    /// keeps spares in each NVLink domain, in a domain that lacks a spare.
+    pub fn may_become_spare<'a>(&'a self, pool: &'a str) -> impl Fn(&Node) -> bool {
+        let lacking = self.lacking_spares(pool);
+        move |node| {
+            let is_lacking = |all: &BTreeMap<&str, i64>| {
+                node.nvlink_domain().and_then(|own| all.get(own)).is_some_and(|one| *one > 0)
+            };
+            !node.wants_attention()
+                && !self.is_in_outage(node)
+                && (!self.needs_cover(node) || may_still_join(node))
+                && lacking.as_ref().is_none_or(is_lacking)
+        }
+    }
+
+    /// Returns a spare that its NVLink domain does not need, if a node of another domain can become
+    /// a spare instead. Returns `None` if the pool has too many spares, as it will scale down.
+    pub fn misplaced_spare<'a>(&'a self, pool: &'a Pool) -> Option<&'a Arc<Node>> {
+        let name = pool.name.as_str();
+        let lacking = self.lacking_spares(name)?;
+        let spare = self.ready_spares(name).find(|node| {
+            node.nvlink_domain().and_then(|own| lacking.get(own)).is_none_or(|one| *one < 0)
+        })?;
+        let may_become_spare = self.may_become_spare(name);
+        let can_move = count(self.ready_spares(name)) <= self.wanted_spares(name, pool.target)
+            && self.nodes.in_pool(name).any(|node| may_become_spare(node));
+        can_move.then_some(spare)
+    }
+
+    /// Returns the pool's spares that can be activated immediately, sorted by id.
+    pub fn ready_spares<'a>(&'a self, pool: &'a str) -> impl Iterator<Item = &'a Arc<Node>> {
+        self.inactive_in(pool)
+            .map(|(node, _)| node)
+            .filter(|node| node.is_ready_spare() && !self.is_in_outage(node))
+    }
+
+    /// Returns the pool's target minus its nodes in service.
+    pub fn vacancies(&self, pool: &Pool) -> u32 {
+        pool.target.saturating_sub(self.in_service(pool.name.as_str()))
+    }
+
+    /// How many nodes of a pool should become spares now.
+    pub fn spares_to_reserve(&self, pool: &Pool) -> u32 {
+        self.surplus_for_spares(pool, 0)
+    }
+
+    /// Returns whether an active node of the pool should become a spare now. A new node does so
+    /// before it has joined its scheduler, so that no job ever starts on it.
+    pub(crate) fn should_become_spare(&self, pool: &Pool, node: &Node) -> bool {
+        self.surplus_for_spares(pool, self.needs_cover(node).into()) > 0
+            && self.may_become_spare(pool.name.as_str())(node)
+    }
+
+    /// Returns whether the node is active, but its pool needs a spare in its place because its
+    /// scheduler starts no jobs on it.
+    fn needs_cover(&self, node: &Node) -> bool {
+        self.supports(Feature::Serving) && node.is_withheld()
+    }
+
+    /// Returns how many nodes should become spares once `joining` more nodes are in service.
+    fn surplus_for_spares(&self, pool: &Pool, joining: u32) -> u32 {
+        let name = pool.name.as_str();
+        let wanted = self.wanted_spares(name, pool.target);
+        if wanted == 0 {
+            return 0;
+        }
+        let lacking = wanted.saturating_sub(count(self.ready_spares(name)));
+        lacking.min((self.in_service(name) + joining).saturating_sub(pool.target))
+    }
+
+    /// Returns the pool that can lend `pool` a spare, and the instance that it receives in
+    /// exchange. The exchange keeps both sizes constant, so a pool at its maximum can still borrow.
+    pub fn shared_spare(&self, pool: &Pool) -> Option<(&Arc<Pool>, Option<&Arc<Instance>>)> {
+        let name = pool.name.as_str();
+        let spec = self.pool_spec(name)?;
+        let lender =
+            self.pool(&spec.spares_from).filter(|lender| !lender.paused && !pool.paused)?;
+        let has_one = count(self.ready_spares(&spec.spares_from)) > self.vacancies(lender);
+        if !has_one
+            || self.is_retiring(&spec.spares_from)
+            || self.vacancies(pool) <= count(self.ready_spares(name))
+        {
+            return None;
+        }
+        // An instance and its replacement must stay in one pool, so neither is traded for a spare.
+        let is_alone = |one: &&Arc<Instance>| {
+            let replaced = one.replaces.as_ref().and_then(|id| self.instance(id.as_str()));
+            !one.is_being_replaced() && replaced.is_none_or(|old| !old.is_being_replaced())
+        };
+        let failed = self
+            .inactive_in(name)
+            .filter(|(node, _)| (node.health.latched && !node.is_only_held()) || node.is_lost());
+        let booting = self
+            .instances_in_state(InstanceState::PendingRegistration)
+            .filter(|one| one.pool == pool.name);
+        let exchanged = failed.map(|(_, instance)| instance).chain(booting).find(is_alone);
+        let counts = self.pool_counts(name);
+        let has_room = counts.size() < pool.target && counts.occupancy() < spec.max_nodes;
+        (exchanged.is_some() || has_room).then_some((lender, exchanged))
+    }
+
+    /// Returns the API form of a pool's spares, or `None` if the pool never had any.
+    pub fn spares_info(&self, pool: &Pool, now: LogTime) -> Option<SparesInfo> {
+        let name = pool.name.as_str();
+        if pool.spare_totals.is_none() && self.pool_spec(name)?.spares == 0 {
+            return None;
+        }
+        let totals = pool.spare_totals.clone().unwrap_or_default();
+        let waiting: Vec<_> =
+            self.inactive_in(name).filter(|(node, _)| node.spare_since.is_some()).collect();
+        let idle = waiting.iter().map(|(node, _)| self.idle_cost(node, now));
+        let hour = (now, now.plus_ms(3_600_000));
+        let an_hour = waiting.iter().flat_map(|(_, one)| cost_by_day(one.price_per_hour, hour));
+        Some(SparesInfo {
+            wanted: self.wanted_spares(name, pool.target),
+            ready: count(self.ready_spares(name)),
+            cents_an_hour: cents(an_hour.map(|(_, nano_dollars)| nano_dollars)),
+            idle_cents: cents(idle.chain([totals.idle_nano_dollars])),
+            activations: totals.activations,
+            covered_gpu_seconds: totals.covered_gpu_ms / 1_000,
+            is_upper_bound: waiting.iter().all(|(_, one)| one.price_per_hour > 0.0)
+                && self.has_upper_bound(name),
+        })
+    }
+
+    /// Clears a node's spare status and adds its idle cost to the pool's totals.
+    pub(crate) fn end_spare(&mut self, node: &Node) {
+        if node.spare_since.is_none() {
+            return;
+        }
+        let cost = self.idle_cost(node, self.log_time());
+        if let Some(totals) = self.spare_totals_mut(node) {
+            totals.idle_nano_dollars = totals.idle_nano_dollars.saturating_add(cost);
+        }
+        self.nodes.update(node.id.as_str(), |record| record.spare_since = None);
+    }
+
+    pub(crate) fn spare_totals_mut(
+        &mut self,
+        node: &Node,
+    ) -> Option<&mut navarch_proto::fleet::SpareTotals> {
+        let pool = self.pools.get_mut(node.pool.as_ref()?)?;
+        Some(Arc::make_mut(pool).spare_totals.get_or_insert_default())
+    }
+
+    fn idle_cost(&self, node: &Node, now: LogTime) -> u64 {
+        let price = self.instance_of(node).map_or(0.0, |instance| instance.price_per_hour);
+        let days = cost_by_day(price, (node.spare_since.unwrap_or(now), now));
+        days.map(|(_, nano_dollars)| nano_dollars).fold(0, u64::saturating_add)
+    }
+
+    fn in_service(&self, pool: &str) -> u32 {
+        self.pool_counts(pool).running.saturating_sub(count(self.out_of_service(pool)))
+    }
+
+    /// Returns the nodes of a pool's running instances that accept no work. Nodes that are cordoned
+    /// only for an active check are left out, because the check is brief and needs no spare.
+    pub fn out_of_service<'a>(&'a self, pool: &str) -> impl Iterator<Item = &'a Arc<Node>> {
+        let is_out = move |node: &Node| {
+            let is_only_checked = node.is_being_checked()
+                && node.spare_since.is_none()
+                && node.status() == NodeStatus::Cordoned;
+            (node.wants_attention() && !is_only_checked) || self.needs_cover(node)
+        };
+        let unreachable = self.nodes_in_outage(pool).into_iter().map(|(node, _)| node);
+        let inactive = self.running_in(pool, self.inactive_nodes().chain(self.nodes.withheld()));
+        let inactive = inactive.map(|(node, _)| node).filter(move |node| is_out(node));
+        inactive.chain(unreachable.filter(move |node| !is_out(node)))
+    }
+
+    /// Returns the inactive nodes on a pool's running instances. An index avoids scanning healthy
+    /// nodes.
+    fn inactive_in<'a>(
+        &'a self,
+        pool: &str,
+    ) -> impl Iterator<Item = (&'a Arc<Node>, &'a Arc<Instance>)> {
+        self.running_in(pool, self.inactive_nodes())
+    }
+
+    /// Returns those of `nodes` that are on a pool's running instances.
+    fn running_in<'a>(
+        &'a self,
+        pool: &str,
+        nodes: impl Iterator<Item = &'a Arc<Node>>,
+    ) -> impl Iterator<Item = (&'a Arc<Node>, &'a Arc<Instance>)> {
+        nodes
+            .filter(move |node| {
+                !node.is_gone() && node.pool.as_ref().is_some_and(|own| own.as_str() == pool)
+            })
+            .filter_map(|node| Some((node, self.instance_of(node)?)))
+            .filter(|(_, instance)| instance.state == InstanceState::Running)
+    }
+}
+
+/// Returns whether the node is new, and its scheduler may still start to use it.
+fn may_still_join(node: &Node) -> bool {
+    node.is_joining() && node.unusable_for_good().is_none()
+}
+
+/// Formats a one-line summary of the cost and benefit of a pool's spares.
+pub fn spares_summary(info: &SparesInfo) -> String {
+    let SparesInfo { wanted, ready, activations, .. } = info;
+    let up_to = if info.is_upper_bound { "up to " } else { "" };
+    let [an_hour, idle] = [info.cents_an_hour, info.idle_cents]
+        .map(|cents| format!("{up_to}${}.{:02}", cents / 100, cents % 100));
+    let covered = Duration::from_secs(info.covered_gpu_seconds).as_secs_f64() / 3_600.0;
+    let cost = match (info.cents_an_hour, ready) {
+        (0, 1..) => "at an unknown price".to_owned(),
+        _ => format!("at {an_hour} per hour, {idle} so far"),
+    };
+    format!(
+        "{ready} of {wanted} ready {cost}; {activations} activated, covering {covered:.1} GPU-hours"
+    )
+}
+
+/// Sums nanodollar amounts and rounds to whole cents.
+fn cents(nano_dollars: impl Iterator<Item = u64>) -> u64 {
+    const CENT: u64 = 10_000_000;
+    nano_dollars.fold(CENT / 2, u64::saturating_add) / CENT
+}
+
+fn count(items: impl Iterator) -> u32 {
+    u32::try_from(items.count()).unwrap_or(u32::MAX)
+}

@@ -1,0 +1,76 @@
+//! Converts pools to API messages.
+
+use navarch_proto::{
+    api,
+    fleet::{Autoscaling, autoscaling::Strategy},
+};
+
+use super::model::Pool;
+use crate::{state::FleetState, time::LogTime};
+
+impl FleetState {
+    /// Returns a pool's API message. This scans the pool's nodes.
+    pub fn pool_info(&self, pool: &Pool) -> api::PoolInfo {
+        let name = pool.name.as_str();
+        let spec = self.pool_spec(name).cloned().unwrap_or_default();
+        let counts = self.pool_counts(name);
+        let healthy = self.nodes_in_pool(name).filter(|node| self.is_serving(node)).count();
+        api::PoolInfo {
+            name: name.to_owned(),
+            target: pool.target,
+            min_nodes: spec.min_nodes,
+            max_nodes: spec.max_nodes,
+            size: counts.size(),
+            occupancy: counts.occupancy(),
+            provisioning: counts.provisioning,
+            pending_registration: counts.pending_registration,
+            running: counts.running,
+            terminating: counts.terminating,
+            failed: counts.failed,
+            nodes: u32::try_from(self.node_count_in_pool(name)).unwrap_or(u32::MAX),
+            healthy_nodes: u32::try_from(healthy).unwrap_or(u32::MAX),
+            instance_type: spec.instance_type,
+            providers: spec.providers.into_iter().map(|provider| provider.name).collect(),
+            autoscaler: strategy_name(spec.autoscaling.as_ref()).to_owned(),
+            reason: pool.reason.to_string(),
+            held_reason: pool.held_reason.to_string(),
+            replacement_held: pool.replacement_held.to_string(),
+            scale_down_held: pool.scale_down_held.to_string(),
+            spares: self.spares_info(pool, self.log_time()),
+            demand: pool.demand.as_ref().map(|one| one.summary.clone()).unwrap_or_default(),
+            demand_since: pool
+                .demand
+                .as_ref()
+                .map(|one| LogTime::from_ms(one.since_ms).to_timestamp()),
+            paused: pool.paused,
+            paused_until: pool.paused_until.map(LogTime::to_timestamp),
+            retiring: spec.retiring,
+            cooldown_until: pool.cooldown.earlier().map(LogTime::to_timestamp),
+            scale_up_after: pool.cooldown.up.map(LogTime::to_timestamp),
+            scale_down_after: pool.cooldown.down.map(LogTime::to_timestamp),
+            hold_until: pool.hold_until.map(LogTime::to_timestamp),
+            revision: pool.revision.0,
+            drifted: 0,
+            failed_launches: pool.failed_launches(),
+            next_launch_at: pool
+                .launch_failures
+                .iter()
+                .map(|failures| failures.until)
+                .min()
+                .map(LogTime::to_timestamp),
+        }
+    }
+}
+
+/// Returns the configuration name of an autoscaling strategy.
+fn strategy_name(autoscaling: Option<&Autoscaling>) -> &'static str {
+    match autoscaling.and_then(|autoscaling| autoscaling.strategy.as_ref()) {
+        None => "",
+        Some(Strategy::Reactive(_)) => "reactive",
+        Some(Strategy::Demand(_)) => "demand",
+        Some(Strategy::Queue(_)) => "queue",
+        Some(Strategy::Scheduled(_)) => "scheduled",
+        Some(Strategy::Predictive(_)) => "predictive",
+        Some(Strategy::Composite(_)) => "composite",
+    }
+}

@@ -1,0 +1,4 @@
+//! Applies proposals about rollouts.
+
+pub(crate) mod rollout_turns;
+pub(crate) mod rollouts;

@@ -1,0 +1,120 @@
+//! Records what happened to jobs, and the facts that decide whether work may be ended.
+
+use navarch_proto::{
+    api::{JobOutcome, JobRecord},
+    fleet::{Accepted, RecordJobs, RegisterNode, Witness},
+};
+
+use crate::{
+    compat::feature::Feature,
+    event::{Context, Event, EventKind, Subject},
+    limits::{MAX_ID_BYTES, MAX_JOBS_PER_ENTRY, MAX_REASON_BYTES},
+    node::{apply::register_node, model::Node},
+    operation::apply::lifecycle::{edit, settle},
+    outcome::Refusal,
+    proposal::shared,
+    scheduler::occupancy::jobs::describe_outcome,
+    state::FleetState,
+    text::cut,
+};
+
+pub(crate) fn apply(
+    proposal: &RecordJobs,
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+) -> Result<Accepted, Refusal> {
+    let node = shared::node(state, &proposal.node_id)?;
+    for job in proposal.jobs.iter().take(MAX_JOBS_PER_ENTRY) {
+        record(state, context, &node, job, false);
+    }
+    Ok(Accepted::default())
+}
+
+/// Records the jobs that are still on a machine when it is reset, restarted or terminated.
+pub(crate) fn record_ended(
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+    node: &Node,
+    jobs: &[JobRecord],
+    reason: &str,
+) {
+    for job in jobs.iter().take(MAX_JOBS_PER_ENTRY) {
+        let (outcome, reason) = (JobOutcome::Ended.into(), reason.to_owned());
+        record(state, context, node, &JobRecord { outcome, reason, ..job.clone() }, true);
+    }
+}
+
+/// Stores a job's record and emits its event. A repeated record is skipped, unless `is_news`:
+/// processes and a webhook's jobs have no attempt that would distinguish them.
+fn record(
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+    node: &Node,
+    job: &JobRecord,
+    is_news: bool,
+) {
+    let kind = match job.outcome() {
+        JobOutcome::Unspecified => return,
+        JobOutcome::Hit => EventKind::JobHit,
+        JobOutcome::Signaled => EventKind::JobSignaled,
+        JobOutcome::Evicted => EventKind::JobEvicted,
+        JobOutcome::Ended => EventKind::JobEnded,
+    };
+    let short = |text: &str| cut(text, MAX_ID_BYTES).to_owned();
+    let job = JobRecord {
+        id: cut(&job.id, MAX_REASON_BYTES).to_owned(),
+        attempt: short(&job.attempt),
+        user: short(&job.user),
+        name: short(&job.name),
+        gpus: job.gpus,
+        node_id: node.id.to_string(),
+        pool: node.pool.as_ref().map(ToString::to_string).unwrap_or_default(),
+        operation_id: node.operation().map(|one| one.id.to_string()).unwrap_or_default(),
+        outcome: job.outcome,
+        reason: cut(&job.reason, MAX_REASON_BYTES).to_owned(),
+        at: Some(context.now.to_timestamp()),
+    };
+    if state.supports(Feature::JobRecords) && (is_news || !state.has_job_record(&job)) {
+        let event = Event::new(kind, Subject::Node(node.id.as_str())).change("job", "", &job.id);
+        let event = event.change("operation", "", &job.operation_id);
+        context.emit(event.reason(&describe_outcome(&job)));
+        state.jobs.push(job);
+    }
+}
+
+/// Notes whether a machine is terminated only because it is free, so that work that starts before
+/// the provider has accepted the request still protects it.
+pub(crate) fn note_termination(state: &mut FleetState, node: &Node, witness: Witness) {
+    if state.supports(Feature::Occupancy) {
+        let is_free = witness == Witness::Idle;
+        edit(state, node.id.as_str(), |lifecycle| lifecycle.terminates_if_free = is_free);
+    }
+}
+
+/// Registers a node, and notes if its machine has rebooted: earlier faults stop no new work.
+pub(crate) fn register(
+    proposal: RegisterNode,
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+) -> Result<Accepted, Refusal> {
+    let id = proposal.request.as_ref().map(|one| one.node_id.clone()).unwrap_or_default();
+    let boot_id = |state: &FleetState| state.nodes.get(id.as_str()).map(|node| node.boot_id());
+    let before = boot_id(state);
+    let accepted = register_node::apply(proposal, state, context)?;
+    if before.is_some() && before != boot_id(state) {
+        edit(state, &id, |lifecycle| lifecycle.rebooted_at = Some(context.now));
+        settle(state, context, &id);
+    }
+    Ok(accepted)
+}
+
+/// Suspends or resumes deadlines in the same log entry that stops or releases their operations.
+pub(crate) fn recount(state: &mut FleetState, context: &mut Context<'_>) {
+    let counts = |node: &Node| {
+        node.operation().is_some_and(|one| one.drain.is_some()) || node.stopping_fault().is_some()
+    };
+    let nodes = state.tracked_nodes().filter(|node| counts(node)).map(|node| node.id.clone());
+    for id in nodes.collect::<Vec<_>>() {
+        settle(state, context, id.as_str());
+    }
+}

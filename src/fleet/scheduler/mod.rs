@@ -1,0 +1,7 @@
+//! What workload systems report about nodes and jobs, and whether work may be ended.
+
+pub(crate) mod apply;
+pub(crate) mod job_table;
+pub(crate) mod model;
+pub(crate) mod occupancy;
+pub(crate) mod readiness;

@@ -1,0 +1,21 @@
+//! Whether a node has work, and whether Navarch may end it.
+//!
+//! The leader asks a node's witnesses: its workload system and its agent. Their answers are never
+//! stored. Every action that can end work needs a `Clearance`, and every eviction of a job that
+//! would otherwise run to its end needs a `Permission`.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `witnesses` | combines the witnesses' answers into one observation |
+//! | `permission` | the deadlines after which work may be ended |
+//! | `dead_work` | the early deadline after a fault that stops work |
+//! | `clearance` | the rule: act if the node is free, or if a deadline has passed |
+//! | `jobs` | descriptions and records of jobs |
+//! | `removal` | disables one rule in a test |
+
+pub(crate) mod clearance;
+mod dead_work;
+pub(crate) mod jobs;
+pub(crate) mod permission;
+pub(crate) mod removal;
+pub(crate) mod witnesses;

@@ -1,0 +1,255 @@
+use navarch_proto::api::{GpuProcess, GpuProcesses, JobRecord};
+
+use super::{jobs::describe_jobs, removal::JobRule};
+use crate::{
+    node::{model::Node, scheduling_state::SchedulingState},
+    operation::model::{Cause, Operation, Step},
+    state::FleetState,
+    time::LogTime,
+};
+
+/// The node label with which an agent says that its heartbeats list GPU processes.
+pub const GPU_PROCESSES_LABEL: &str = "navarch.gpu-processes";
+/// How long a witness's answer shows that a node is free, in milliseconds.
+pub const FRESH_MS: u64 = 10_000;
+/// After this time without GPU utilization, a scale-down does not count a process as work.
+pub const IDLE_AFTER_SECONDS: u64 = 600;
+
+/// Whether a node has work.
+#[derive(Clone, Debug, PartialEq)]
+pub enum Occupancy {
+    /// The node has no work.
+    Free,
+    /// The node has this work.
+    Busy(Vec<JobRecord>),
+    /// The node may have work. The text says why that is not known.
+    Unknown(String),
+}
+
+impl Occupancy {
+    /// Returns `free`, `busy` or `unknown`.
+    pub fn name(&self) -> &'static str {
+        match self {
+            Self::Free => "free",
+            Self::Busy(_) => "busy",
+            Self::Unknown(_) => "unknown",
+        }
+    }
+
+    /// Names the work that a drain waits for. The text is empty for a free node.
+    pub fn work(&self) -> String {
+        match self {
+            Self::Free => String::new(),
+            Self::Busy(jobs) => describe_jobs(jobs),
+            Self::Unknown(why) => format!("any work on the node ({why})"),
+        }
+    }
+
+    /// Returns the known jobs.
+    pub fn jobs(&self) -> &[JobRecord] {
+        if let Self::Busy(jobs) = self { jobs } else { &[] }
+    }
+}
+
+/// A workload system's answer about a node.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Testimony {
+    /// The answer.
+    pub occupancy: Occupancy,
+    /// When the request was sent.
+    pub asked_at: LogTime,
+    /// When the response arrived.
+    pub answered_at: LogTime,
+    /// When all evicted work has had its grace period, or `None` if work may have to be evicted
+    /// first.
+    pub grace_ends: Option<LogTime>,
+    /// Whether all the work is dead: it was evicted after a fault that stops work, or nothing has
+    /// been able to reach its machine for a long time.
+    pub is_dead: bool,
+    /// Why the work does not leave, such as a refused eviction.
+    pub obstacle: Option<String>,
+}
+
+impl Testimony {
+    /// Returns an answer at `at` from a workload system that has nothing to evict.
+    pub fn new(occupancy: Occupancy, at: LogTime) -> Self {
+        let grace_ends = Some(LogTime::default());
+        Self {
+            occupancy,
+            asked_at: at,
+            answered_at: at,
+            grace_ends,
+            is_dead: false,
+            obstacle: None,
+        }
+    }
+}
+
+/// What the leader knows from a node's heartbeats.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub struct AgentTestimony {
+    /// The processes in the last heartbeat that this leader received, with its time.
+    pub report: Option<(GpuProcesses, LogTime)>,
+    /// The GPU utilization in the last heartbeat that any leader received.
+    pub utilization: Option<u8>,
+    /// Whether the next heartbeat is overdue.
+    pub is_silent: bool,
+}
+
+/// The combined answer of a node's witnesses.
+#[derive(Clone, Debug, PartialEq)]
+pub struct Observed {
+    /// Whether the node has work.
+    pub occupancy: Occupancy,
+    /// For a free node, the time of the oldest answer. Otherwise, the time of the observation.
+    pub at: LogTime,
+    /// See [`Testimony::grace_ends`].
+    pub grace_ends: Option<LogTime>,
+    /// See [`Testimony::is_dead`].
+    pub is_dead: bool,
+    /// See [`Testimony::obstacle`].
+    pub obstacle: Option<String>,
+}
+
+impl Observed {
+    /// Returns whether the scheduler has been asked to end the work, if it can, and the work has had
+    /// its grace period.
+    pub fn has_had_grace(&self, now: LogTime) -> bool {
+        self.grace_ends.is_some_and(|at| at <= now)
+    }
+}
+
+impl FleetState {
+    /// Combines the answers of a node's witnesses. One busy answer makes the node busy, and it is
+    /// free only if all answers are recent. `system` is `None` without a workload system.
+    #[doc(hidden)]
+    pub fn observe(
+        &self,
+        node: &Node,
+        system: Option<Testimony>,
+        agent: &AgentTestimony,
+        now: LogTime,
+    ) -> Observed {
+        let by_agent = self.agent_answer(node, agent, system.is_some(), now);
+        let system = system.unwrap_or_else(|| Testimony::new(Occupancy::Free, now));
+        let by_system = match system.occupancy {
+            Occupancy::Free if !node.is_fresh(system.asked_at, system.answered_at, now) => {
+                Occupancy::Unknown("the workload system's next answer is pending".to_owned())
+            }
+            answer => answer,
+        };
+        let (by_agent, reported_at) = by_agent.unwrap_or((Occupancy::Free, now));
+        let (occupancy, at) = match (by_system, by_agent) {
+            (Occupancy::Free, Occupancy::Free) => {
+                (Occupancy::Free, system.answered_at.min(reported_at))
+            }
+            // The agent's processes normally belong to the jobs that the workload system names.
+            (busy @ Occupancy::Busy(_), _) | (_, busy @ Occupancy::Busy(_)) => (busy, now),
+            (Occupancy::Free, unknown) | (unknown, _) => (unknown, now),
+        };
+        let Testimony { grace_ends, is_dead, obstacle, .. } = system;
+        Observed { occupancy, at, grace_ends, is_dead, obstacle }
+    }
+
+    /// Returns whether the node's agent reports GPU processes, and they count as work.
+    #[doc(hidden)]
+    pub fn has_agent_witness(&self, node: &Node) -> bool {
+        let workload = self.spec_of(node).and_then(|spec| spec.workload.as_ref());
+        self.has_operations()
+            && !workload.is_some_and(|one| one.ignores_gpu_processes)
+            && !node.awaits_preflight
+            && node.metadata().labels.contains_key(GPU_PROCESSES_LABEL)
+    }
+
+    /// Returns whether the leader needs recent reports of the node's GPU processes.
+    #[doc(hidden)]
+    pub fn asks_agent(&self, node: &Node) -> bool {
+        let next = node.operation().and_then(Operation::step);
+        (matches!(node.administrative, SchedulingState::Draining(_))
+            || next.is_some_and(Step::ends_work))
+            && self.has_agent_witness(node)
+    }
+
+    /// Returns whether an agent that cannot list GPU processes is no reason to wait: Navarch's own
+    /// work may have unloaded the driver, or the machine has never had a working one.
+    pub(crate) fn expects_blind_agent(&self, node: &Node) -> bool {
+        let is_changed = node.operation().is_some_and(|operation| {
+            let member = self.rollout_of(operation).and_then(|one| one.member(node.id.as_str()));
+            operation.has_tried_repair() || member.is_some_and(|member| member.is_retry)
+        });
+        let is_new = self.instance_of(node).is_some_and(|instance| !instance.adopted);
+        is_changed || (is_new && node.last_known_gpus() == 0)
+    }
+
+    /// Returns the agent's answer and its time, or `None` if the agent is no witness. A workload
+    /// system answers for an agent that is silent or cannot see the processes.
+    fn agent_answer(
+        &self,
+        node: &Node,
+        agent: &AgentTestimony,
+        has_system: bool,
+        now: LogTime,
+    ) -> Option<(Occupancy, LogTime)> {
+        let is_silent = node.is_lost() || agent.is_silent;
+        if !self.has_agent_witness(node) || (is_silent && has_system) {
+            return None;
+        }
+        let unknown = |why: &str| Some((Occupancy::Unknown(why.to_owned()), now));
+        if is_silent {
+            let was_free = match &agent.report {
+                Some((report, _)) => !report.in_use && report.error.is_empty(),
+                None => agent.utilization == Some(0),
+            };
+            return match was_free {
+                true if node.is_lost() => None,
+                true => unknown("the agent sends no heartbeats"),
+                false => {
+                    unknown("the agent sends no heartbeats, and did not report idle GPUs last")
+                }
+            };
+        }
+        let pending = "the agent's next report is pending";
+        let Some((report, at)) = &agent.report else { return unknown(pending) };
+        let is_removal = node.operation().is_some_and(|one| one.cause == Cause::ScaleDown)
+            && node.operator_hold().is_none_or(|hold| hold.drain.is_none());
+        let is_idle = is_removal && !has_system && report.idle_seconds >= IDLE_AFTER_SECONDS;
+        if report.in_use && !is_idle {
+            Some((Occupancy::Busy(jobs(&report.processes)), *at))
+        } else if !node.is_fresh(*at, *at, now) {
+            unknown(pending)
+        } else if report.error.is_empty() || has_system || self.expects_blind_agent(node) {
+            Some((Occupancy::Free, *at))
+        } else {
+            unknown(&format!("the agent cannot list the GPU processes: {}", report.error))
+        }
+    }
+}
+
+impl Node {
+    /// Returns whether an answer is recent, and follows both the last request for a drain and the
+    /// last step that changed the machine.
+    fn is_fresh(&self, asked_at: LogTime, answered_at: LogTime, now: LogTime) -> bool {
+        let done = self.operation().into_iter().flat_map(|operation| &operation.done);
+        let changed_at = done.filter(|one| one.step.ends_work()).map(|one| one.at).max();
+        let is_later = self.drain_requested_at().max(changed_at).is_none_or(|at| at <= asked_at);
+        (is_later && now <= answered_at.plus_ms(FRESH_MS)) || !JobRule::Freshness.is_enforced()
+    }
+
+    /// Returns when an operator or an operation last requested the node's drain.
+    #[doc(hidden)]
+    pub fn drain_requested_at(&self) -> Option<LogTime> {
+        let operation = self.operation().filter(|one| one.step() == Some(Step::Drain));
+        self.lifecycle().drain_requested_at.max(operation.and_then(|one| one.started_at))
+    }
+}
+
+fn jobs(processes: &[GpuProcess]) -> Vec<JobRecord> {
+    let job = |id: String, name: String| JobRecord { id, name, ..JobRecord::default() };
+    match processes {
+        [] => vec![job("the GPU processes".to_owned(), String::new())],
+        _ => processes
+            .iter()
+            .map(|one| job(format!("process {}", one.pid), one.name.clone()))
+            .collect(),
+    }
+}

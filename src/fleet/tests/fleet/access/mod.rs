@@ -1,0 +1,5 @@
+//! Tests of tokens and scopes.
+
+mod joins;
+mod scopes;
+mod tokens;

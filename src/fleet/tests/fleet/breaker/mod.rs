@@ -1,0 +1,4 @@
+//! Tests of circuit breakers.
+
+pub(crate) mod apply;
+mod model;

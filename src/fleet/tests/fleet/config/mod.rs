@@ -1,0 +1,4 @@
+//! Tests of configuration changes.
+
+mod history;
+mod retirement;

@@ -1,0 +1,4 @@
+//! Tests of health verdicts.
+
+mod rule_verdicts;
+mod verdicts;

@@ -1,0 +1,5 @@
+//! Tests of pools.
+
+mod apply;
+mod metrics;
+mod spares;
