@@ -1,5 +1,7 @@
 //! Compiles the `.proto` files in pure Rust, so that a fresh machine needs no protoc.
 
+mod build_levels;
+
 use std::{
     env,
     error::Error,
@@ -32,7 +34,12 @@ fn main() -> Result<(), Box<dyn Error>> {
     for file in FILES {
         println!("cargo::rerun-if-changed={file}");
     }
-    let descriptors = protox::compile(FILES, ["."])?;
+    let out = PathBuf::from(env::var("OUT_DIR")?);
+    let mut compiler = protox::Compiler::new(["."])?;
+    compiler.include_source_info(true).include_imports(true).open_files(FILES)?;
+    fs::write(out.join("levels.rs"), build_levels::generate(&compiler.descriptor_pool())?)?;
+    let mut descriptors = compiler.file_descriptor_set();
+    build_levels::remove_options(&mut descriptors);
     let mut served = descriptors.clone();
     // Source locations are kept only for comments, which gRPC reflection serves. The locations of
     // all other tokens would use 8 MB of memory on each replica.
@@ -43,7 +50,6 @@ fn main() -> Result<(), Box<dyn Error>> {
                 || !at.leading_detached_comments.is_empty()
         });
     }
-    let out = PathBuf::from(env::var("OUT_DIR")?);
     fs::write(out.join("descriptors.bin"), served.encode_to_vec())?;
     tonic_prost_build::configure()
         .bytes(".navarch.fleet.v1")

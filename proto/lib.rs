@@ -44,6 +44,14 @@ pub mod navarch {
     }
 }
 
+/// For each message of a proposal, a function that returns the highest feature level among the
+/// fields that are set. The levels are the `(navarch.level)` options in the `.proto` files.
+#[doc(hidden)]
+#[allow(clippy::all, reason = "generated code")]
+pub mod levels {
+    include!(concat!(env!("OUT_DIR"), "/levels.rs"));
+}
+
 #[doc(hidden)]
 pub use instance_types::InstanceTypeNames;
 pub use navarch as api;

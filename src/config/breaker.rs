@@ -1,52 +1,44 @@
-use super::{section::Section, values::Zero};
+//! The `server.breaker` block.
 
-pub(super) const KEYS: [&str; 4] =
-    ["window", "open_above_percent", "close_below_percent", "losses_a_minute_percent"];
+use navarch_proto::fleet::Settings;
 
-const TEN_MINUTES_MS: u64 = 600_000;
+use crate::{
+    key::{
+        block::keys,
+        types::{MINUTE_MS, duration, whole},
+    },
+    syntax::section::Section,
+};
 
-/// Thresholds of the breaker, which pauses node loss detection and replacement when too many nodes
-/// fail at the same time.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) struct BreakerSettings {
-    pub(crate) window_ms: u64,
-    pub(crate) open_percent: u32,
-    pub(crate) close_percent: u32,
-    pub(crate) losses_a_minute_percent: u32,
+keys! {
+    /// Suspends loss detection and replacements while too many nodes are failing.
+    pub(crate) static BREAKER: Settings = "breaker" {
+        /// How long a failure counts, and how long a recovery must last. Default: `10m`, or
+        /// `heartbeat_timeout` if that is longer.
+        window: duration().diffs_zero() => breaker_window_ms;
+        /// The breaker opens if more than this share of nodes, and more than two, are failing.
+        open_above_percent: whole(1..=100).default(55) => breaker_open_percent;
+        /// The share below which the nodes count as recovered.
+        close_below_percent: whole(1..=100).default(30) => breaker_close_percent;
+        /// The share of a pool, but at least one node, that may be declared lost per minute.
+        losses_a_minute_percent: whole(1..=100).default(10) => losses_a_minute_percent;
+    }
 }
 
-impl BreakerSettings {
-    /// Reads `server.breaker`. `timeout_ms` is the heartbeat timeout, which is the minimum window.
-    pub(crate) fn read(server: Option<&Section<'_>>, timeout_ms: u64) -> Self {
-        let defaults = Self {
-            window_ms: TEN_MINUTES_MS.max(timeout_ms),
-            open_percent: 55,
-            close_percent: 30,
-            losses_a_minute_percent: 10,
-        };
-        let Some(block) = server.and_then(|server| server.section("breaker", &KEYS)) else {
-            return defaults;
-        };
-        let percent = |key, defaults| block.whole(key, 1..=100).unwrap_or(defaults);
-        let settings = Self {
-            window_ms: block.duration_ms("window", Zero::Refused).unwrap_or(defaults.window_ms),
-            open_percent: percent("open_above_percent", defaults.open_percent),
-            close_percent: percent("close_below_percent", defaults.close_percent),
-            losses_a_minute_percent: percent(
-                "losses_a_minute_percent",
-                defaults.losses_a_minute_percent,
-            ),
-        };
-        if settings.window_ms < timeout_ms {
-            let message = "must not be shorter than `heartbeat_timeout`: simultaneous node failures would \
+/// Completes and validates the block once the heartbeat timeout, its minimum window, is known.
+pub(crate) fn check(server: &Section<'_>, settings: &mut Settings) {
+    if settings.breaker_window_ms == 0 {
+        settings.breaker_window_ms = settings.heartbeat_timeout_ms.max(10 * MINUTE_MS);
+    }
+    let Some(block) = BREAKER.open(server, "breaker") else { return };
+    if settings.breaker_window_ms < settings.heartbeat_timeout_ms {
+        let message = "must not be shorter than `heartbeat_timeout`: simultaneous node failures would \
                  not be counted together";
-            block.problem("window", message);
-        }
-        if settings.close_percent > settings.open_percent {
-            let message = "must not be above `open_above_percent`: the circuit breaker would open \
+        block.problem("window", message);
+    }
+    if settings.breaker_close_percent > settings.breaker_open_percent {
+        let message = "must not be above `open_above_percent`: the circuit breaker would open \
                  and close at the same time";
-            block.problem("close_below_percent", message);
-        }
-        settings
+        block.problem("close_below_percent", message);
     }
 }

@@ -6,15 +6,21 @@ use std::{
     path::{Path, PathBuf},
 };
 
-use super::{
-    ConfigError, Report, Section, Yaml,
-    document::{self, Entry, Node, Value},
-    load::{self, KEYS, MAX_FILE},
-    pools,
+use crate::{
+    file::FILE,
+    load::{self, MAX_FILE},
+    pool,
+    syntax::{
+        document::{self, Entry, Node, Value},
+        error::ConfigError,
+        problem::Report,
+        section::Section,
+        yaml::Yaml,
+    },
 };
 
 /// The placeholder file name for the configuration that is merged from a directory.
-pub(super) const MERGED: &str = "(merged files)";
+pub(crate) const MERGED: &str = "(merged files)";
 const MAX_FILES: usize = 2_000;
 const MAX_DEPTH: usize = 8;
 /// Maximum number of directory entries to scan, because symlinks can make a small tree seem
@@ -23,7 +29,7 @@ const MAX_ENTRIES: usize = 100_000;
 
 /// Merges a directory's YAML files into one document. Each pool, provider and setting must be
 /// defined in only one file.
-pub(super) fn merge(directory: &Path) -> Result<String, ConfigError> {
+pub(crate) fn merge(directory: &Path) -> Result<String, ConfigError> {
     let failed = |source| ConfigError::Read { path: directory.to_owned(), source };
     let (mut files, mut referenced, mut bytes) = (Vec::new(), BTreeSet::new(), 0);
     for path in list(directory).map_err(failed)? {
@@ -106,7 +112,7 @@ fn list(root: &Path) -> io::Result<Vec<PathBuf>> {
 fn references(report: &Report, node: &Node) -> Option<Vec<String>> {
     let file = Section::open_free(report, String::new(), 0..0, node)?;
     let policy = file.free_section("server").and_then(|server| server.text("health_policy"));
-    Some(pools::user_data_files(&file).into_iter().map(|(_, name)| name).chain(policy).collect())
+    Some(pool::user_data_files(&file).into_iter().map(|(_, name)| name).chain(policy).collect())
 }
 
 fn add<'a>(
@@ -117,9 +123,10 @@ fn add<'a>(
 ) -> Result<(), ConfigError> {
     let report = Report::new(&path.display().to_string(), text);
     let node = document::parse(&report, text);
+    let keys = FILE.names();
     let file =
-        node.as_ref().and_then(|node| Section::open(&report, String::new(), 0..0, node, &KEYS));
-    for name in KEYS {
+        node.as_ref().and_then(|node| Section::open(&report, String::new(), 0..0, node, &keys));
+    for name in keys {
         let Some(block) = file.as_ref().and_then(|file| file.free_section(name)) else { continue };
         for entry in block.entries() {
             if let Some(first) = origins.insert((name, entry.key.clone()), path) {
@@ -137,7 +144,7 @@ fn add<'a>(
 
 /// Maps an error in a directory's merged configuration back to the first source file with problems.
 /// Returns `None` for other errors.
-pub(super) fn in_source_file(path: &Path, error: &ConfigError) -> Option<ConfigError> {
+pub(crate) fn in_source_file(path: &Path, error: &ConfigError) -> Option<ConfigError> {
     let problems = error.problems()?;
     let paths = list(path.parent().filter(|_| path.ends_with(MERGED))?).ok()?;
     paths.iter().find_map(|path| {

@@ -210,8 +210,7 @@ fn all_pool_metrics_keys_are_parsed() {
         queue_depth_query: "sum(jobs{pool='many'})".to_owned(),
         timeout_ms: 2_000,
         token_env: "PROMETHEUS_TOKEN".to_owned(),
-        username: String::new(),
-        password_env: String::new(),
+        ..PrometheusSpec::default()
     };
     assert_eq!(metrics.prometheus, Some(expected));
     let least = "metrics: {prometheus: {url: 'http://p', queries: {queue_depth: q}}}";

@@ -9,32 +9,27 @@ use navarch_fleet::limits::{MAX_POOLS, MAX_PROVIDERS};
 use navarch_host::FileLimit;
 use navarch_proto::fleet::FleetSpec;
 
-use super::{
-    access::{self, AccessConfig},
-    backup::{self, BackupConfig},
-    defaults::Defaults,
-    document::{Node, Value, parse as parse_document},
-    error::ConfigError,
-    pools,
-    problem::Report,
-    providers,
-    replica::{self, ReplicaConfig},
-    secrets::{self, SecretRules},
-    section::Section,
-    settings,
+use crate::{
+    access::{AccessConfig, identity::IDENTITY, secrets::SecretRules},
+    file::FILE,
+    group::{
+        backup::{self, BackupConfig},
+        replica::{self, CLUSTER, Cluster, ReplicaConfig},
+    },
+    instance::INSTANCE_MANAGER,
+    pool::{self, MAX_USER_DATA, spares},
+    provider,
+    server::{MAX_POLICY, SERVER, Server},
+    syntax::{
+        document::{self, Node, Value},
+        error::ConfigError,
+        problem::Report,
+        section::Section,
+    },
 };
 
 /// Maximum size of a configuration file, in bytes. This is enough for thousands of pools.
-pub(super) const MAX_FILE: u64 = 4 * 1024 * 1024;
-/// Maximum size of a health policy file, in bytes. It matches the policy compiler's limit.
-const MAX_POLICY: u64 = 64 * 1024;
-
-/// Maximum size of a user data file, in bytes. A launch request that contains it must fit in a Raft
-/// log entry.
-pub(super) const MAX_USER_DATA: u64 = 48 * 1024;
-
-pub(super) const KEYS: [&str; 7] =
-    ["server", "identity", "instance_manager", "providers", "pools", "defaults", "cluster"];
+pub(crate) const MAX_FILE: u64 = 4 * 1024 * 1024;
 
 /// A validated configuration file, with defaults applied.
 #[derive(Clone, Debug, PartialEq)]
@@ -143,14 +138,14 @@ pub fn parse(text: &str, file_name: &str) -> Result<Config, ConfigError> {
     parse_whole(text, file_name).map(|(config, _)| config)
 }
 
-pub(super) fn parse_whole(
+pub(crate) fn parse_whole(
     text: &str,
     file_name: &str,
 ) -> Result<(Config, ExtraConfig), ConfigError> {
     let report = Report::new(file_name, text);
     let folder = Path::new(file_name).parent().unwrap_or(Path::new(""));
     let read = check_length(&report, text)
-        .and_then(|()| parse_document(&report, text))
+        .and_then(|()| document::parse(&report, text))
         .and_then(|document| read_file(&report, &document, folder));
     let Some(Parts { replica, extra, fleet, health_policy }) = read else {
         return Err(report.refuse().into());
@@ -220,7 +215,7 @@ pub fn read_block(
     block: &Node,
     folder: &Path,
 ) -> Option<(FleetSpec, Option<PathBuf>)> {
-    let block = Section::open(report, path, at, block, &KEYS)?;
+    let block = Section::open(report, path, at, block, &FILE.names())?;
     let Parts { fleet, health_policy, .. } = read_section(&block, folder);
     Some((fleet, health_policy))
 }
@@ -230,35 +225,34 @@ fn read_file(report: &Report, document: &Node, folder: &Path) -> Option<Parts> {
         report.problem("", 0..0, "the file is empty; start from `deploy/examples/replica.yaml`");
         return None;
     }
-    let file = Section::open(report, String::new(), 0..0, document, &KEYS)?;
+    let file = Section::open(report, String::new(), 0..0, document, &FILE.names())?;
     Some(read_section(&file, folder))
 }
 
 fn read_section(file: &Section<'_>, folder: &Path) -> Parts {
-    let server = file.section("server", &settings::SERVER_KEYS);
-    let manager = file.section("instance_manager", &settings::MANAGER_KEYS);
-    let mut settings = settings::read(server.as_ref(), manager.as_ref());
-    settings.issuers = super::identity::read(file);
-    let policy = server
-        .as_ref()
-        .map(|one| one.inline_file("health_policy_text", &["health_policy"], MAX_POLICY));
-    let health_policy = server.as_ref().and_then(|server| server.text("health_policy"));
-    let replica = replica::read(file, server.as_ref(), folder);
+    let server = SERVER.open(file, "server");
+    let (mut values, mut cluster) = (Server::default(), Cluster::default());
+    SERVER.read_under(file, "server", &mut values);
+    INSTANCE_MANAGER.read_under(file, "instance_manager", &mut values.settings);
+    IDENTITY.read_under(file, "identity", &mut values.settings);
+    CLUSTER.read_under(file, "cluster", &mut cluster);
+    let (join_key, auto_rejoin) = (cluster.join_key.take(), cluster.auto_rejoin);
+    let replica = replica::resolve(file, cluster, values.port, folder);
+    let backup = server.as_ref().zip(values.backup);
     let mut extra = ExtraConfig {
-        backup: backup::read(server.as_ref(), folder, &replica.data_dir),
-        access: access::read(server.as_ref()),
-        join_key: replica::join_key(file, folder),
-        auto_rejoin: replica::auto_rejoin(file),
-        user_data_files: pools::user_data_files(file),
+        backup: backup.and_then(|(at, one)| backup::resolve(at, one, folder, &replica.data_dir)),
+        access: values.access,
+        join_key: join_key.map(|name| folder.join(name)),
+        auto_rejoin,
+        user_data_files: pool::user_data_files(file),
         files: BTreeMap::new(),
-        secrets: secrets::read(server.as_ref()),
+        secrets: values.secrets,
         replica_keys: replica_keys(file, server.as_ref()),
     };
     let names = extra.user_data_files.iter().map(|(_, name)| (name.clone(), String::new()));
     extra.files = names.collect();
-    let providers = providers::read(file);
-    let defaults = Defaults::read(file);
-    let pools = pools::read(file, &providers, &defaults);
+    let providers = provider::read(file);
+    let pools = pool::read(file, &providers);
     for (key, count, limit) in
         [("pools", pools.len(), MAX_POOLS), ("providers", providers.specs.len(), MAX_PROVIDERS)]
     {
@@ -272,30 +266,29 @@ fn read_section(file: &Section<'_>, folder: &Path) -> Parts {
         }
     }
     let fleet = FleetSpec {
-        settings: Some(settings),
+        settings: Some(values.settings),
         providers: providers.specs,
         pools,
-        policy_yaml: policy.unwrap_or_default(),
+        policy_yaml: values.policy_yaml,
     };
-    super::spares::check(file, &fleet);
+    spares::check(file, &fleet);
     if let Some(server) = &server {
         let withheld = extra.secrets.withheld(&fleet);
         withheld.into_iter().for_each(|what| server.warning("secrets", what));
     }
-    let health_policy = health_policy.filter(|path| !path.is_empty());
+    let health_policy = Some(values.policy_path).filter(|path| !path.is_empty());
     let health_policy = health_policy.map(|path| folder.join(path));
     Parts { replica, extra, fleet, health_policy }
 }
 
 fn replica_keys(file: &Section<'_>, server: Option<&Section<'_>>) -> Vec<String> {
-    let local =
-        ["address", "external_address", "tls", "backup", "require_token", "metrics", "secrets"];
-    let set = local.into_iter().filter(|key| server.is_some_and(|server| server.has(key)));
+    let local = SERVER.infos().filter(|key| key.is_local).map(|key| key.name);
+    let set = local.filter(|key| server.is_some_and(|server| server.has(key)));
     let cluster = file.has("cluster").then(|| "cluster".to_owned());
     set.map(|key| format!("server.{key}")).chain(cluster).collect()
 }
 
-pub(super) fn check_length(report: &Report, text: &str) -> Option<()> {
+pub(crate) fn check_length(report: &Report, text: &str) -> Option<()> {
     let bytes = text.len() as u64;
     if bytes > MAX_FILE {
         report.problem(
@@ -308,7 +301,7 @@ pub(super) fn check_length(report: &Report, text: &str) -> Option<()> {
     Some(())
 }
 
-pub(super) fn read_file_text(path: &Path, limit: u64) -> Result<String, ConfigError> {
+pub(crate) fn read_file_text(path: &Path, limit: u64) -> Result<String, ConfigError> {
     let text = read_text(path, limit)?;
     Ok(text.strip_prefix('\u{feff}').map(ToOwned::to_owned).unwrap_or(text).replace("\r\n", "\n"))
 }

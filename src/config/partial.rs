@@ -5,13 +5,12 @@ use std::{collections::BTreeMap, path::Path};
 
 use navarch_proto::fleet::FleetSpec;
 
-use super::{
-    ConfigError, Report, Section,
-    defaults::Defaults,
-    document,
-    load::{self, KEYS, MAX_USER_DATA},
-    pools,
-    providers::Providers,
+use crate::{
+    file::FILE,
+    load,
+    pool::{self, MAX_USER_DATA, spares},
+    provider::Providers,
+    syntax::{document, error::ConfigError, problem::Report, section::Section},
 };
 
 /// The information that `apply --pool` needs about a configuration file.
@@ -30,8 +29,9 @@ fn with_file<T: Default>(
 ) -> Result<(T, Vec<String>), ConfigError> {
     let report = Report::new(name, text);
     let node = load::check_length(&report, text).and_then(|()| document::parse(&report, text));
+    let keys = FILE.names();
     let file =
-        node.as_ref().and_then(|node| Section::open(&report, String::new(), 0..0, node, &KEYS));
+        node.as_ref().and_then(|node| Section::open(&report, String::new(), 0..0, node, &keys));
     let value = file.as_ref().map(read).unwrap_or_default();
     Ok((value, report.finish()?))
 }
@@ -51,7 +51,7 @@ pub fn load_pools(text: &str, path: &Path, names: &[String]) -> Result<PartialFi
                     .map(|one| pools.key(&one.key)),
             );
         }
-        (pools::user_data_files(file), ignored)
+        (pool::user_data_files(file), ignored)
     })?;
     let mut files = BTreeMap::new();
     for (_, name) in referenced.into_iter().filter(|(pool, _)| names.contains(pool)) {
@@ -72,12 +72,12 @@ pub fn with_pools(
     let specs = base.providers.clone();
     let providers = Providers { names: specs.iter().map(|one| one.name.clone()).collect(), specs };
     with_file(text, "configuration", |file| {
-        let mut read = pools::read(file, &providers, &Defaults::read(file));
+        let mut read = pool::read(file, &providers);
         read.retain(|pool| names.contains(&pool.name));
         for name in names.iter().filter(|name| !read.iter().any(|pool| pool.name == **name)) {
             file.problem("pools", format!("there is no pool `{name}`; add it, or correct --pool"));
         }
-        for (pool, path) in pools::user_data_files(file) {
+        for (pool, path) in pool::user_data_files(file) {
             let Some(pool) = read.iter_mut().find(|one| one.name == pool) else { continue };
             match files.get(&path) {
                 Some(text) => pool.user_data.clone_from(text),
@@ -90,7 +90,7 @@ pub fn with_pools(
         base.pools.retain(|pool| !names.contains(&pool.name));
         base.pools.extend(read);
         base.pools.sort_by(|left, right| left.name.cmp(&right.name));
-        super::spares::check(file, &base);
+        spares::check(file, &base);
         base
     })
 }

@@ -1,46 +1,61 @@
-//! Builds the JSON Schema of the configuration file from `keys.txt`.
+//! Builds the JSON Schema of the configuration file from the declarations of its keys.
 
-use navarch_reports::machine_checks::{Action, BUILT_IN};
+use navarch_reports::machine_checks::BUILT_IN;
 use serde_json::{Map, Value, json};
 
-use crate::{ProviderType, pools::MARKETS};
-
-const KEYS: &str = include_str!("keys.txt");
+use crate::{
+    access::identity::{ACCESS_RULE, IDENTITY, ISSUER},
+    alert::NOTIFICATIONS,
+    breaker::BREAKER,
+    check::{
+        active::ACTIVE_CHECK,
+        machine::{CHECK, CUSTOM_CHECK, EXPECT, PORTS},
+    },
+    cost::{budget::BUDGET, prices::MARKETS},
+    file::FILE,
+    group::{
+        backup::BACKUP,
+        replica::{CLUSTER, INITIAL_REPLICA, PEER_TLS, SERVER_TLS, TIMINGS},
+    },
+    health::HEALTH,
+    instance::INSTANCE_MANAGER,
+    key::{block::Block, declaration::KeyInfo},
+    pool::{
+        POOL, POOL_DEFAULTS,
+        autoscaling::{AUTOSCALING, SCHEDULE_WINDOW},
+        metrics::{METRICS, PROMETHEUS, QUERIES},
+        providers::POOL_PROVIDER,
+        spares::SPARES,
+    },
+    provider::{
+        PROVIDER,
+        machine_options::{BOOT_DISK, LAUNCH, LAUNCH_TEMPLATE, NETWORK_CARD},
+        static_hosts::HOST,
+    },
+    rollout::{drift::DRIFT, windows::MAINTENANCE_WINDOW},
+    scheduler::{
+        POOL_SCHEDULER,
+        notifier::{KUBERNETES, NOTIFIER, SLURM, WEBHOOK},
+        workload::WORKLOAD,
+    },
+    server::SERVER,
+    topology::TOPOLOGY,
+};
 
 /// Returns the schema. It checks keys and types; the parser also checks ranges and references.
 pub fn json_schema() -> Value {
     let mut blocks = Map::new();
-    for (position, text) in KEYS.split("\n= ").skip(1).enumerate() {
-        let mut lines = text.lines().filter(|line| !line.is_empty());
-        let (name, description) =
-            lines.next().and_then(|line| line.split_once(" | ")).unwrap_or_default();
-        let (mut properties, mut required) = (Map::new(), Vec::new());
-        for line in lines {
-            let [key, kind, default, meaning] = line.split(" | ").collect::<Vec<_>>()[..] else {
-                let shared = blocks
-                    .get(line.trim_start_matches("+ "))
-                    .and_then(|one: &Value| one["properties"].as_object());
-                properties.extend(shared.cloned().unwrap_or_default());
-                continue;
-            };
-            let mut property = of_type(kind);
-            property["description"] = match default {
-                "-" | "required" => meaning.into(),
-                _ => format!("{meaning} Default: {default}.").into(),
-            };
-            property["x-block"] = name.into();
-            required.extend((default == "required").then_some(key));
-            properties.insert(key.to_owned(), property);
-        }
-        let block = json!({
-            "description": description,
-            "type": ["object", "null"],
-            "properties": properties,
-            "required": required,
-            "additionalProperties": false,
-            "x-order": position,
-        });
-        blocks.insert(name.to_owned(), block);
+    macro_rules! describe {
+        ($($block:ident)+) => { $(add_block(&mut blocks, &$block);)+ };
+    }
+    // The order is that of the reference page. A block follows those whose keys it includes.
+    describe! {
+        FILE CLUSTER INITIAL_REPLICA TIMINGS PEER_TLS SERVER SERVER_TLS BACKUP BREAKER NOTIFIER
+        WEBHOOK SLURM KUBERNETES NOTIFICATIONS INSTANCE_MANAGER IDENTITY ISSUER ACCESS_RULE
+        BOOT_DISK LAUNCH LAUNCH_TEMPLATE NETWORK_CARD PROVIDER HOST POOL POOL_PROVIDER SPARES
+        AUTOSCALING SCHEDULE_WINDOW METRICS PROMETHEUS QUERIES BUDGET HEALTH EXPECT PORTS CHECK
+        CUSTOM_CHECK ACTIVE_CHECK TOPOLOGY WORKLOAD MAINTENANCE_WINDOW DRIFT POOL_DEFAULTS
+        POOL_SCHEDULER
     }
     json!({
         "$schema": "https://json-schema.org/draft/2020-12/schema",
@@ -48,6 +63,35 @@ pub fn json_schema() -> Value {
         "$ref": "#/$defs/file",
         "$defs": blocks,
     })
+}
+
+/// Adds a block's definition, or adds its keys to an earlier block of the same name.
+fn add_block<T: 'static>(blocks: &mut Map<String, Value>, block: &Block<T>) {
+    let required: Vec<_> =
+        block.infos().filter(|key| key.is_required).map(|key| key.name).collect();
+    let definition = json!({
+        "description": block.description,
+        "type": ["object", "null"],
+        "required": required,
+        "additionalProperties": false,
+        "x-order": blocks.len(),
+    });
+    blocks.entry(block.name).or_insert(definition);
+    for key in block.infos() {
+        let shared = blocks.get(key.block).and_then(|other| other["properties"].get(key.name));
+        let property = shared.cloned().unwrap_or_else(|| property(key));
+        blocks[block.name]["properties"][key.name] = property;
+    }
+}
+
+fn property(key: &KeyInfo) -> Value {
+    let mut property = of_type(&key.kind);
+    property["description"] = match &key.default {
+        Some(default) => format!("{} Default: {default}.", key.description).into(),
+        None => key.description.into(),
+    };
+    property["x-block"] = key.block.into();
+    property
 }
 
 /// Returns the schema of a type. Like the parser, it accepts null for an unset key, a quoted number
@@ -80,9 +124,6 @@ fn of_type(kind: &str) -> Value {
             duration["maximum"] = 0.into();
             duration
         }
-        "PROVIDER_TYPE" => choice(&ProviderType::ALL.map(ProviderType::name)),
-        "ACTION" => choice(&Action::ALL.map(Action::name)),
-        "MARKET" => choice(&MARKETS),
         "MARKET_PRICES" => with_keys("map of number", &MARKETS),
         "CHECKS" => with_keys("map of check", &BUILT_IN.map(|(name, _)| name)),
         _ if kind.contains(',') => choice(&kind.split_terminator(',').collect::<Vec<_>>()),
@@ -94,58 +135,83 @@ fn of_type(kind: &str) -> Value {
 mod tests {
     use std::collections::BTreeSet;
 
-    use crate::*;
+    use super::*;
+    use crate::{
+        ProviderType, Report, Section,
+        key::{block::keys, leaves::Leaves, types::duration},
+        mistakes_test::refusal,
+        parse_document,
+    };
+
+    /// Follows the schema, and compares each block with the keys that the parser lists for an
+    /// unknown one. `around` is a file with `@` in place of the value that `node` describes.
+    fn compare(all: &Value, node: &Value, around: &str, seen: &mut BTreeSet<String>) {
+        let mut descend = |inner: &Value, text: &str| {
+            if inner.is_object() {
+                compare(all, inner, &around.replace('@', text), seen);
+            }
+        };
+        let name = node["propertyNames"]["enum"][0].as_str().unwrap_or("a");
+        descend(&node["additionalProperties"], &format!("{{{name}: @}}"));
+        descend(&node["items"], "[@]");
+        descend(&node["anyOf"][1], "@");
+        let name = node["$ref"].as_str().map(|path| path.trim_start_matches("#/$defs/"));
+        let Some(name) = name.filter(|name| seen.insert((*name).to_owned())) else { return };
+        let keys = all[name]["properties"].as_object().expect("a block that `json_schema` lists");
+        let error = refusal(&around.replace('@', "{zzzzzz: 1}"));
+        let listed = error.split("valid keys: ").nth(1).and_then(|rest| rest.lines().next());
+        let listed: BTreeSet<_> = listed.unwrap_or(&error).split(", ").collect();
+        assert_eq!(listed, keys.keys().map(String::as_str).collect(), "{name}");
+        for (key, inner) in keys {
+            assert_ne!(inner["description"], "", "{name}.{key} needs a doc comment");
+            let other = if name == "autoscaling" { "type: scheduled, " } else { "" };
+            compare(all, inner, &around.replace('@', &format!("{{{other}{key}: @}}")), seen);
+        }
+    }
 
     #[test]
     fn json_schema_lists_exactly_the_keys_that_the_config_parser_accepts() {
-        let expect =
-            [&machine_checks::EXPECT_KEYS[..], &navarch_reports::machine_checks::VERSIONS].concat();
-        let schema = json_schema();
-        for (name, keys) in [
-            ("expect", &expect[..]),
-            ("file", &load::KEYS),
-            ("cluster", &replica::KEYS),
-            ("timings", &replica::TIMING_KEYS),
-            ("peer-tls", &replica::TLS_KEYS),
-            ("server", &settings::SERVER_KEYS),
-            ("instance-manager", &settings::MANAGER_KEYS),
-            ("backup", &backup::KEYS),
-            ("breaker", &breaker::KEYS),
-            ("notifier", &notifier::KEYS),
-            ("webhook", &notifier::WEBHOOK_KEYS),
-            ("slurm", &schedulers::SLURM_KEYS),
-            ("kubernetes", &schedulers::KUBERNETES_KEYS),
-            ("workload", &schedulers::WORKLOAD_KEYS),
-            ("notifications", &notifications::KEYS),
-            ("issuer", &identity::KEYS),
-            ("access-rule", &identity::RULE_KEYS),
-            ("provider", &providers::KEYS),
-            ("host", &static_hosts::KEYS),
-            ("launch-template", &launch_options::TEMPLATE_KEYS),
-            ("network-card", &launch_options::NIC_KEYS),
-            ("pool", &pools::KEYS),
-            ("pool-provider", &pools::PROVIDER_KEYS),
-            ("budget", &budget::KEYS),
-            ("autoscaling", &autoscaling::KEYS),
-            ("schedule-window", &autoscaling::WINDOW_KEYS),
-            ("metrics", &metrics::KEYS),
-            ("prometheus", &metrics::PROMETHEUS_KEYS),
-            ("queries", &metrics::QUERY_KEYS),
-            ("health", &defaults::KEYS),
-            ("check", &machine_checks::CHECK_KEYS),
-            ("custom-check", &machine_checks::CUSTOM_KEYS),
-            ("active-check", &fabric::CHECK_KEYS),
-            ("topology", &fabric::TOPOLOGY_KEYS),
-            ("spares", &fabric::SPARES_KEYS),
-            ("drift", &drift::KEYS),
-            ("maintenance-window", &windows::KEYS),
-        ] {
-            let described = schema["$defs"][name]["properties"].as_object().unwrap().keys();
-            assert_eq!(
-                described.map(String::as_str).collect::<BTreeSet<_>>(),
-                keys.iter().copied().collect(),
-                "{name}"
-            );
+        let (schema, mut seen) = (json_schema(), BTreeSet::from([LAUNCH.name.to_owned()]));
+        compare(&schema["$defs"], &schema, "@", &mut seen);
+        assert_eq!(seen, schema["$defs"].as_object().unwrap().keys().cloned().collect());
+    }
+
+    #[test]
+    fn declarations_agree_with_provider_types_launch_options_and_versions() {
+        for name in PROVIDER.infos().flat_map(|key| key.types) {
+            assert!(ProviderType::from_name(name).is_some(), "{name}");
         }
+        assert_eq!(LAUNCH.names(), navarch_fleet::LAUNCH_OPTIONS);
+        let versions = EXPECT.infos().filter(|key| key.is_option).map(|key| key.name);
+        assert_eq!(versions.collect::<Vec<_>>(), navarch_reports::machine_checks::VERSIONS);
+    }
+
+    #[test]
+    fn one_declaration_gives_a_key_its_parser_default_diff_export_and_schema() {
+        #[derive(Default, PartialEq)]
+        struct Message {
+            grace_ms: u64,
+        }
+        keys! {
+            /// An example.
+            static EXAMPLE: Message = "example" {
+                /// The wait.
+                grace: duration().default(60_000) => grace_ms;
+            }
+        }
+        let text = "grace: 90s\ngrase: 1s";
+        let report = Report::new("f", text);
+        let node = parse_document(&report, text).unwrap();
+        let section = Section::open(&report, String::new(), 0..0, &node, &EXAMPLE.names()).unwrap();
+        let message = EXAMPLE.read(&section);
+        assert!(report.refuse().to_string().contains("2:1: grase: unknown key `grase`; did you"));
+        assert_eq!(EXAMPLE.write(&message).write(), "grace: 1m30s\n");
+        let (mut old, mut new, mut blocks) = (Leaves::default(), Leaves::default(), Map::new());
+        EXAMPLE.diff(&EXAMPLE.defaults(), "a", &mut old);
+        EXAMPLE.diff(&message, "a", &mut new);
+        assert_eq!(old.changes(&new), ["a.grace: 1m -> 1m30s"]);
+        add_block(&mut blocks, &EXAMPLE);
+        let property = &blocks["example"]["properties"]["grace"];
+        assert_eq!(property["description"], "The wait. Default: `1m`.");
     }
 }

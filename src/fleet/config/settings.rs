@@ -25,19 +25,15 @@ pub(crate) fn default_settings() -> Settings {
         max_registrations_per_second: 1_000,
         orphan_sweep_interval_ms: 120_000,
         orphan_min_age_ms: 300_000,
-        orphans_report_only: false,
         breaker_window_ms: 600_000,
         breaker_open_percent: 55,
         breaker_close_percent: 30,
         losses_a_minute_percent: 10,
         min_ready_ms: 300_000,
         launch_backoff_ms: 120_000,
-        shared_agent_token_refused: false,
-        notifications: None,
         interruption_lead_ms: 86_400_000,
         maintenance_limit_ms: 259_200_000,
-        standalone_repairs: Vec::new(),
-        issuers: Vec::new(),
+        ..Settings::default()
     }
 }
 
@@ -60,7 +56,6 @@ pub(crate) fn effective(given: &Settings) -> Settings {
             default.health_check_interval_ms,
         ),
         autoscale_interval_ms: or(given.autoscale_interval_ms, default.autoscale_interval_ms),
-        enabled_health_checks: given.enabled_health_checks.clone(),
         // The default boot timeout is at least the registration timeout, which older configurations
         // raised to allow for slow boots.
         boot_timeout_ms: or(
@@ -72,7 +67,6 @@ pub(crate) fn effective(given: &Settings) -> Settings {
         retain_terminated_ms: or(given.retain_terminated_ms, default.retain_terminated_ms),
         launch_timeout_ms: or(given.launch_timeout_ms, default.launch_timeout_ms),
         notifier: given.notifier.clone().or(default.notifier),
-        notifications: given.notifications.clone(),
         max_registered_nodes: count(given.max_registered_nodes, default.max_registered_nodes),
         max_heartbeats_per_second: count(
             given.max_heartbeats_per_second,
@@ -87,7 +81,6 @@ pub(crate) fn effective(given: &Settings) -> Settings {
             default.orphan_sweep_interval_ms,
         ),
         orphan_min_age_ms: or(given.orphan_min_age_ms, default.orphan_min_age_ms),
-        orphans_report_only: given.orphans_report_only,
         breaker_window_ms: or(given.breaker_window_ms, default.breaker_window_ms),
         breaker_open_percent: count(given.breaker_open_percent, default.breaker_open_percent),
         breaker_close_percent: count(given.breaker_close_percent, default.breaker_close_percent),
@@ -99,11 +92,9 @@ pub(crate) fn effective(given: &Settings) -> Settings {
         // registration timeout, respectively.
         min_ready_ms: or(given.min_ready_ms, registration_timeout_ms / 2),
         launch_backoff_ms: or(given.launch_backoff_ms, registration_timeout_ms / 5),
-        shared_agent_token_refused: given.shared_agent_token_refused,
         interruption_lead_ms: or(given.interruption_lead_ms, default.interruption_lead_ms),
         maintenance_limit_ms: or(given.maintenance_limit_ms, default.maintenance_limit_ms),
-        standalone_repairs: given.standalone_repairs.clone(),
-        issuers: given.issuers.clone(),
+        ..given.clone()
     }
 }
 

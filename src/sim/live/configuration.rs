@@ -32,6 +32,7 @@ impl Applied {
         let server = yaml.map_mut("server");
         server.remove("tls");
         server.remove("notifier");
+        server.remove("scheduler");
         yaml.serve_fake_providers(|name| urls.get(name).cloned());
         for (_, pool) in yaml.map_mut("pools").entries_mut() {
             pool.map_mut("labels").set(SIMULATED, Yaml::text("true"));

@@ -144,7 +144,7 @@ fn proposal_fields_added_after_a_release_require_a_higher_feature_level() {
             }
         }
     }
-    assert!(uncovered.is_empty(), "add these to `required_level`: {uncovered:#?}");
+    assert!(uncovered.is_empty(), "give these a `(navarch.level)`: {uncovered:#?}");
     assert!(unused.is_empty(), "remove these from `EXEMPT`: {unused:?}");
 }
 

@@ -1,0 +1,4 @@
+//! Cost budgets and configured prices.
+
+pub(crate) mod budget;
+pub(crate) mod prices;

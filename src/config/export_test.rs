@@ -1,0 +1,84 @@
+use std::fs;
+
+use navarch_proto::fleet::FleetSpec;
+
+use crate::{
+    every_key_test::EVERYTHING, export, load_text, parse, parse_fleet, read_source, with_pools,
+};
+
+const BASE: &str = "providers: {c: {type: fake}}\n";
+const POOL: &str = "{provider: c, instance_type: t, max_nodes: 2}";
+
+fn fleet(text: &str) -> FleetSpec {
+    parse(text, "fleet.yaml").unwrap_or_else(|error| panic!("{error}")).fleet
+}
+
+fn assert_reads_back(spec: &FleetSpec) {
+    let text = export(spec).write();
+    assert_eq!(&parse_fleet(&text, "").unwrap_or_else(|error| panic!("{error}\n{text}")), spec);
+}
+
+#[test]
+fn exported_configuration_reads_back_unchanged() {
+    let zeros = "server: {enabled_health_checks: []}\ninstance_manager: {retain_terminated: 0s}";
+    for text in [EVERYTHING, include_str!("../../deploy/examples/reference.yaml"), zeros] {
+        assert_reads_back(&fleet(text));
+    }
+}
+
+#[test]
+fn exported_strings_with_yaml_special_syntax_read_back_unchanged() {
+    let mut spec = fleet(&format!("{BASE}pools: {{a: {POOL}}}"));
+    for text in ["no", "null", "1.10", "~", "<<", "a: b #c", "", " x", "é\u{2028}", "*a", "\"'"] {
+        spec.pools[0].labels.insert(format!("k{}", text.len()), text.to_owned());
+        assert_reads_back(&spec);
+    }
+    for text in [
+        "#a\n\n  b\n",
+        " a\n",
+        "a\n\n",
+        "a\r\nb\r\n",
+        "a\n\tb\n",
+        "a\n  \nb\n",
+        "\u{feff}a\n",
+        "---\na",
+    ] {
+        (spec.policy_yaml, spec.pools[0].user_data) = (text.to_owned(), text.to_owned());
+        assert_reads_back(&spec);
+    }
+}
+
+#[test]
+fn applying_the_config_of_one_pool_leaves_other_pools_and_server_settings_unchanged() {
+    let base = fleet(&format!("{BASE}pools: {{a: {POOL}, b: {POOL}}}"));
+    let text = format!(
+        "server: {{heartbeat_interval: 1s}}\npools: {{a: {0}, b: {0}}}",
+        POOL.replace('2', "5")
+    );
+    let apply = |name: &str| with_pools(base.clone(), &text, &[].into(), &[name.to_owned()]);
+    assert_eq!(crate::diff(&base, &apply("a").unwrap().0), ["pools.a.max_nodes: 2 -> 5"]);
+    assert!(apply("z").unwrap_err().to_string().contains("no pool `z`"));
+}
+
+#[test]
+fn config_directory_is_merged_recursively_and_a_pool_defined_twice_is_rejected() {
+    let folder = tempfile::tempdir().unwrap();
+    let write = |name: &str, text: &str| fs::write(folder.path().join(name), text).unwrap();
+    let error = || read_source(folder.path()).unwrap_err().to_string();
+    assert!(error().contains("no *.yaml"));
+    fs::create_dir(folder.path().join("pools")).unwrap();
+    write("base.yaml", &format!("\u{feff}{BASE}server: {{health_policy: ./policy.yaml}}"));
+    write("policy.yaml", "rules: []");
+    write(".editor.yaml", "other: 1");
+    write("pools/a.YML", &format!("pools: {{a: {POOL}}}"));
+    let (text, path) = read_source(folder.path()).unwrap();
+    let spec = load_text(&text, &path).unwrap().0.fleet;
+    assert_eq!((spec.pools.len(), spec.policy_yaml.as_str()), (1, "rules: []"));
+    write("z.yaml", "pools:\n  ab:\n    user_data: \"a\\nb\"\n");
+    let wrong = load_text(&read_source(folder.path()).unwrap().0, &path).unwrap_err().to_string();
+    assert!(wrong.contains("z.yaml:3:5: pools.ab.user_data: must be `agent`"), "{wrong}");
+    write("z.yaml", "pools: {}\n---\nserver: {}");
+    assert!(error().contains("several documents"), "{}", error());
+    write("z.yaml", &format!("pools: {{a: {POOL}}}"));
+    assert!(error().contains("z.yaml:1") && error().contains("pools/a.YML"), "{}", error());
+}

@@ -1,0 +1,4 @@
+//! The settings that are local to one replica.
+
+pub(crate) mod backup;
+pub(crate) mod replica;

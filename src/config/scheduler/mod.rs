@@ -1,0 +1,97 @@
+//! The `scheduler` key, and the two blocks that it combines: `notifier` and `workload`.
+//!
+//! Exports and diffs use those two older names, which every release reads.
+
+pub(crate) mod notifier;
+pub(crate) mod workload;
+
+use navarch_proto::fleet::{NotifierSpec, PoolSpec};
+
+use self::{notifier::NOTIFIER, workload::WORKLOAD};
+use crate::{key::block::keys, syntax::section::Section};
+
+keys! {
+    /// A pool's scheduler and jobs. Without any key of `notifier`, the pool uses
+    /// `server.scheduler`.
+    pub(crate) static POOL_SCHEDULER: PoolSpec = "pool-scheduler" {
+        include: NOTIFIER.optional_keys() => notifier;
+        include: WORKLOAD.optional_keys() => workload;
+    }
+}
+
+pub(crate) fn read_of_server(server: &Section<'_>, key: &str, spec: &mut Option<NotifierSpec>) {
+    let Some(block) = NOTIFIER.open(server, key) else { return };
+    reject_older_name(server, "notifier");
+    *spec = Some(NOTIFIER.read(&block));
+}
+
+pub(crate) fn read_of_pool(section: &Section<'_>, key: &str, pool: &mut PoolSpec) {
+    let Some(block) = POOL_SCHEDULER.open(section, key) else { return };
+    reject_older_name(section, "notifier");
+    reject_older_name(section, "workload");
+    let has_any = |keys: Vec<&str>| keys.iter().any(|key| block.has(key));
+    pool.notifier = has_any(NOTIFIER.names()).then(|| NOTIFIER.read(&block));
+    pool.workload = has_any(WORKLOAD.names()).then(|| WORKLOAD.read(&block));
+    reject_health_url(section, key, &mut pool.notifier);
+}
+
+fn reject_older_name(section: &Section<'_>, older: &str) {
+    if section.has(older) {
+        let message = "cannot be combined with `scheduler`, which replaces it; move its keys into \
+                       `scheduler`";
+        section.problem(older, message);
+    }
+}
+
+pub(crate) fn reject_health_url(pool: &Section<'_>, key: &str, spec: &mut Option<NotifierSpec>) {
+    if spec.as_ref().is_some_and(|spec| !spec.health_url.is_empty()) {
+        pool.problem(key, format!("`health_url` applies to all nodes; set it in `server.{key}`"));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::{export, mistakes_test::refusal, parse_fleet};
+
+    const SLURM: &str = "type: slurm, slurm: {url: 'http://s', token_env: T}";
+
+    fn pool(keys: &str) -> String {
+        let pool = format!("provider: c, instance_type: t, max_nodes: 1, {keys}");
+        format!("providers: {{c: {{type: fake}}}}\npools: {{p: {{{pool}}}}}")
+    }
+
+    #[test]
+    fn scheduler_key_is_stored_and_exported_like_notifier_and_workload() {
+        let (scheduler, notifier) =
+            (format!("scheduler: {{{SLURM}}}"), format!("notifier: {{{SLURM}}}"));
+        for (new, old) in [
+            (format!("server: {{{scheduler}}}"), format!("server: {{{notifier}}}")),
+            (pool(&scheduler), pool(&notifier)),
+            (pool("scheduler: {partition: a}"), pool("workload: {partition: a}")),
+            (pool("scheduler: {}"), pool("")),
+            (
+                pool(&format!("scheduler: {{{SLURM}, fatal_deadline: off}}")),
+                pool(&format!("{notifier}, workload: {{fatal_deadline: off}}")),
+            ),
+        ] {
+            let spec = parse_fleet(&new, "").unwrap();
+            assert_eq!(spec, parse_fleet(&old, "").unwrap(), "{new}");
+            assert!(!export(&spec).write().contains("scheduler"), "{new}");
+        }
+    }
+
+    #[test]
+    fn scheduler_key_is_rejected_with_an_older_name_or_an_invalid_value() {
+        for (text, expected) in [
+            ("server: {scheduler: {}, notifier: {}}".to_owned(), "move its keys into `scheduler`"),
+            (pool("scheduler: {}, notifier: {}"), "pools.p.notifier: cannot be combined"),
+            (pool("scheduler: {}, workload: {}"), "pools.p.workload: cannot be combined"),
+            (pool("scheduler: {partiton: a}"), "did you mean `partition`?"),
+            (pool("scheduler: {type: slurm}"), "pools.p.scheduler.slurm: missing"),
+            (pool("scheduler: {webhook: {health_url: 'http://h'}}"), "in `server.scheduler`"),
+        ] {
+            let error = refusal(&text);
+            assert!(error.contains(expected), "{text}: {error}");
+        }
+    }
+}
