@@ -1,10 +1,10 @@
 use std::time::Duration;
 
+use navarch_agent_protocol::driver_report::{DRIVER_GRACE, DriverDown, DriverReport};
 use navarch_proto::{
     api::{GpuMetrics, HealthCheckResult, HealthStatus},
     timestamp::from_unix_ms,
 };
-use navarch_reports::driver_report::{DRIVER_GRACE, DriverDown, DriverReport};
 
 use super::{
     gpu::{DriverFault, DriverFaultKind, GpuError, XidWatch},

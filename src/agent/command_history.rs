@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use navarch_reports::command_failure::could_not_run;
+use navarch_agent_protocol::command_failure::could_not_run;
 use serde::{Deserialize, Serialize};
 
 use super::AgentError;

@@ -1,10 +1,10 @@
 use std::{sync::atomic::Ordering, time::Duration};
 
+use navarch_agent_protocol::idle_wait::{IdleWait, Processes};
+use navarch_agent_protocol::{STOP_REASON, driver_report::DRIVER_GRACE};
 use navarch_client::{CallOptions, rpc::PollCommands};
 use navarch_fleet::{BY_PROVIDER, RepairAction};
 use navarch_proto::api::{NodeCommand, NodeCommandType, PollCommandsRequest};
-use navarch_reports::idle_wait::{IdleWait, Processes};
-use navarch_reports::{STOP_REASON, driver_report::DRIVER_GRACE};
 
 use super::{
     Diagnostic,

@@ -3,9 +3,9 @@
 
 use std::time::Duration;
 
+use navarch_agent_protocol::command_failure::program_is_retried;
 use navarch_fleet::AWAIT_IDLE;
 use navarch_proto::api::NodeCommand;
-use navarch_reports::command_failure::program_is_retried;
 
 use super::{
     Diagnostic,

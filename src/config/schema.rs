@@ -1,6 +1,6 @@
 //! Builds the JSON Schema of the configuration file from the declarations of its keys.
 
-use navarch_reports::machine_checks::BUILT_IN;
+use navarch_agent_protocol::machine_checks::BUILT_IN;
 use serde_json::{Map, Value, json};
 
 use crate::{
@@ -183,7 +183,7 @@ mod tests {
         }
         assert_eq!(LAUNCH.names(), navarch_fleet::LAUNCH_OPTIONS);
         let versions = EXPECT.infos().filter(|key| key.is_option).map(|key| key.name);
-        assert_eq!(versions.collect::<Vec<_>>(), navarch_reports::machine_checks::VERSIONS);
+        assert_eq!(versions.collect::<Vec<_>>(), navarch_agent_protocol::machine_checks::VERSIONS);
     }
 
     #[test]

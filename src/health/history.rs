@@ -5,12 +5,12 @@ use cel::{
     },
     context::VariableResolver,
 };
+use navarch_agent_protocol::REPEAT_OF;
 use navarch_fleet::{
     LogTime, NodeHistory, RememberedEvent,
     limits::{MAX_KIND_HISTORY, RETAIN_HISTORY_MS},
 };
 use navarch_proto::api::{HealthEvent, HealthEventType};
-use navarch_reports::REPEAT_OF;
 
 use super::history_query::{HistoryFunction, HistoryQuery, VARIABLE};
 

@@ -1,10 +1,10 @@
 use std::cmp::Reverse;
 
+use navarch_agent_protocol::machine_checks::{COMPONENT, HOLD, REPAIR};
 use navarch_proto::{
     api::{HealthCheckResult, HealthEvent, HealthStatus},
     fleet::Observation,
 };
-use navarch_reports::machine_checks::{COMPONENT, HOLD, REPAIR};
 
 use super::{
     deciding_rule::DecidingRule,

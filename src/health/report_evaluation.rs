@@ -1,9 +1,9 @@
+use navarch_agent_protocol::dcgm::upgrade_dcgm_event;
 use navarch_fleet::limits::MAX_FINDINGS;
 use navarch_proto::{
     api::{HealthEvent, HealthStatus, ReportHealthRequest},
     fleet::HealthFinding,
 };
-use navarch_reports::dcgm::upgrade_dcgm_event;
 
 use super::{
     ReportContext, ReportError, Verdict, bounds,

@@ -14,9 +14,9 @@ use std::{
     time::Duration,
 };
 
+use navarch_agent_protocol::{dcgm::Incident, driver_report::DRIVER_GRACE};
 use navarch_host::run_program;
 use navarch_proto::{api::HealthEvent, timestamp::from_unix_ms};
-use navarch_reports::{dcgm::Incident, driver_report::DRIVER_GRACE};
 use serde::Deserialize;
 use tokio::process::Command;
 

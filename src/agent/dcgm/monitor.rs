@@ -1,6 +1,6 @@
 use std::collections::BTreeSet;
 
-use navarch_reports::dcgm::{Incident, Problem, list};
+use navarch_agent_protocol::dcgm::{Incident, Problem, list};
 
 use crate::outbox::{DcgmState, GpuItem};
 

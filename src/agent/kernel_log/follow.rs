@@ -7,12 +7,12 @@ use std::{
     time::Duration,
 };
 
+use navarch_agent_protocol::REPEAT_OF;
 use navarch_host::{Clock, FileLimit, Spawner};
 use navarch_proto::{
     api::{HealthEvent, HealthEventType, HealthWatchSystem},
     timestamp::from_unix_ms,
 };
-use navarch_reports::REPEAT_OF;
 
 use super::{
     burst::Novelty,

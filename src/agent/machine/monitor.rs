@@ -6,12 +6,12 @@ use std::{
     time::Duration,
 };
 
+use navarch_agent_protocol::machine_checks::{Action, COMPONENT, HOLD, result};
 use navarch_client::{CallOptions, rpc::GetMachineChecks};
 use navarch_host::{Instant, Spawner};
 use navarch_proto::api::{
     GetMachineChecksRequest, GetMachineChecksResponse, HealthCheckResult, HealthStatus,
 };
-use navarch_reports::machine_checks::{Action, COMPONENT, HOLD, result};
 
 use super::{
     MachineOptions, custom,

@@ -2,11 +2,11 @@
 
 use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
 
+use navarch_agent_protocol::machine_checks::{Action, problem, result};
 use navarch_host::{Clock, Spawner};
 use navarch_proto::api::{
     GetMachineChecksResponse, HealthCheckResult, HealthStatus, MachineChecks,
 };
-use navarch_reports::machine_checks::{Action, problem, result};
 
 use super::{
     MachineOptions, custom,

@@ -4,8 +4,8 @@
 
 use std::collections::BTreeMap;
 
+use navarch_agent_protocol::machine_checks::{Action, RELEASE_AFTER_MS, Rule, problem, result};
 use navarch_proto::api::{GetMachineChecksResponse, HealthCheckResult, HealthStatus};
-use navarch_reports::machine_checks::{Action, RELEASE_AFTER_MS, Rule, problem, result};
 
 use super::{
     memory::{Memory, Open},

@@ -2,8 +2,8 @@
 
 use std::{path::Path, time::Duration};
 
+use navarch_agent_protocol::machine_checks::{Action, Rule, WARNING_LASTS_MS};
 use navarch_proto::api::{GetMachineChecksResponse, MachineChecks, MachineExpectations};
-use navarch_reports::machine_checks::{Action, Rule, WARNING_LASTS_MS};
 
 use super::{
     files::Files,

@@ -3,9 +3,9 @@
 
 use std::{fs, path::PathBuf};
 
+use navarch_agent_protocol::machine_checks::{COMPONENT, HOLD, REPAIR};
 use navarch_host::SystemSpawner;
 use navarch_proto::api::{HealthStatus, MachineCheckSettings, MachineChecks, MachineExpectations};
-use navarch_reports::machine_checks::{COMPONENT, HOLD, REPAIR};
 
 use super::inspector::{Inspector, Paths, Round};
 use crate::gpu::GpuLinks;

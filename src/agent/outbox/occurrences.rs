@@ -1,10 +1,10 @@
 use std::collections::VecDeque;
 
+use navarch_agent_protocol::REPEAT_OF;
 use navarch_proto::{
     api::{HealthEvent, HealthEventType},
     timestamp::to_unix_ms,
 };
-use navarch_reports::REPEAT_OF;
 
 use super::event_batch::EventSource;
 

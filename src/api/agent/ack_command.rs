@@ -1,9 +1,9 @@
+use navarch_agent_protocol::command_failure;
 use navarch_fleet::{Feature, limits::MAX_OUTPUT_BYTES};
 use navarch_proto::{
     api::{AckCommandRequest, AckCommandResponse, CommandResult},
     fleet::{AcknowledgeCommand, proposal::Kind},
 };
-use navarch_reports::command_failure;
 use tonic::Status;
 
 use crate::{

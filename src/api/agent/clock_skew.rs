@@ -5,8 +5,8 @@ use std::{
     sync::{Mutex, MutexGuard, PoisonError},
 };
 
+use navarch_agent_protocol::machine_checks::{Action, Rule, problem, result};
 use navarch_proto::api::{HealthCheckResult, HealthStatus};
-use navarch_reports::machine_checks::{Action, Rule, problem, result};
 
 /// The name of the health check that reports a node's clock skew.
 pub(super) const CLOCK: &str = "clock";

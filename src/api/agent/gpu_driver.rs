@@ -3,6 +3,7 @@
 //! happens before the health report is proposed to the Raft log, so it also works while some
 //! replicas run an earlier release.
 
+use navarch_agent_protocol::driver_report::{DRIVER_GRACE, DriverReport};
 use navarch_fleet::{
     Drain, EARLIER_GPUS_LABEL, Feature, FleetState, GPU_DRIVER_CHECK, InstanceState, LogTime, Node,
     SchedulingState, limits::MAX_LABELS,
@@ -11,7 +12,6 @@ use navarch_proto::{
     api::{HealthCheckResult, HealthStatus, RegisterNodeRequest},
     fleet::UncordonNode,
 };
-use navarch_reports::driver_report::{DRIVER_GRACE, DriverReport};
 
 /// Keeps the earlier GPU count of a node that registers without GPUs, because the registration
 /// replaces its inventory.

@@ -1,8 +1,8 @@
+use navarch_agent_protocol::driver_report::DriverDown;
 use navarch_proto::{
     api::{GpuInfo, NodeMetadata},
     fleet::{DrainNode, RecordVerdict, RegisterNode, proposal::Kind},
 };
-use navarch_reports::driver_report::DriverDown;
 use navarch_store::{
     Author, FleetStore,
     testing::{TestGroup, propose, raise_level_to},

@@ -1,12 +1,12 @@
 //! Computes the settings of the health checks that an agent runs on its machine. They come from the
 //! pool's configuration, and from the hardware that the majority of similar nodes in the pool have.
 
+use navarch_agent_protocol::machine_checks::{Action, COMPONENT, HOLD, REPAIR, Rule, problem};
 use navarch_fleet::{Feature, FleetState, Node};
 use navarch_proto::api::{
     GetMachineChecksRequest, GetMachineChecksResponse, HealthCheckResult, HealthStatus,
     MachineChecks, ReportHealthRequest,
 };
-use navarch_reports::machine_checks::{Action, COMPONENT, HOLD, REPAIR, Rule, problem};
 use prost::Message as _;
 use tonic::Status;
 

@@ -1,8 +1,8 @@
 use std::time::Duration;
 
+use navarch_agent_protocol::STOP_REASON;
 use navarch_fleet::{CommandState, FleetState, LogTime, NodeCommand, Step};
 use navarch_proto::api::{self, PollCommandsRequest, PollCommandsResponse};
-use navarch_reports::STOP_REASON;
 use tonic::Status;
 
 use crate::call::{Answer, Call, Consistency, require_node_id, unknown_node};

@@ -4,8 +4,8 @@ use std::{collections::BTreeMap, path::PathBuf};
 
 use clap::Args;
 use navarch_agent::{AgentConfig, check_once};
+use navarch_agent_protocol::machine_checks::{COMPONENT, HOLD, REPAIR, VERSIONS};
 use navarch_proto::api::{HealthCheckResult, HealthStatus, MachineChecks, MachineExpectations};
-use navarch_reports::machine_checks::{COMPONENT, HOLD, REPAIR, VERSIONS};
 use serde::Serialize;
 
 use super::machine_arguments::MachineArguments;

@@ -7,7 +7,7 @@ use navarch_agent::{
     AgentConfig, Diagnostic, MachineOptions,
     gpu::{self, FakeGpus, GpuSource},
 };
-use navarch_reports::machine_checks::{MAX_CUSTOM_CHECKS, check_custom_name};
+use navarch_agent_protocol::machine_checks::{MAX_CUSTOM_CHECKS, check_custom_name};
 
 use crate::invocation::Invocation;
 

@@ -3,9 +3,9 @@
 use std::{cmp::Reverse, collections::BTreeMap};
 
 use clap::Args;
+use navarch_agent_protocol::machine_checks::VERSIONS;
 use navarch_client::rpc::GetPool;
 use navarch_proto::api::{GetPoolRequest, ListNodesRequest, NodeInfo, NodeStatus};
-use navarch_reports::machine_checks::VERSIONS;
 use serde::Serialize;
 
 use super::list;

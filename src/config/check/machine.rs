@@ -3,10 +3,10 @@
 
 use std::collections::BTreeMap;
 
-use navarch_proto::api::{MachineCheckSettings, MachineChecks, MachineExpectations};
-use navarch_reports::machine_checks::{
+use navarch_agent_protocol::machine_checks::{
     Action, BUILT_IN, MAX_CUSTOM_CHECKS, Rule, check_custom_name,
 };
+use navarch_proto::api::{MachineCheckSettings, MachineChecks, MachineExpectations};
 
 use crate::{
     key::{

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use navarch_agent_protocol::check_output::{CheckOutput, parse};
 use navarch_fleet::{CommandState, FleetState, LogTime, Node, NodeCommand};
 use navarch_proto::{
     api::{ActiveCheck, CheckRun, CheckRunState, Measurement, Sweep},
     fleet::AdvanceSweep,
     timestamp::to_unix_ms,
 };
-use navarch_reports::check_output::{CheckOutput, parse};
 
 use super::workload::Workload;
 

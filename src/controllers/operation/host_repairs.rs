@@ -1,13 +1,13 @@
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
+use navarch_agent_protocol::driver_report::DRIVER_GRACE;
 use navarch_fleet::{CommandState, EventKind, FleetState, Node, NodeCommand, Step};
 use navarch_proto::{
     api::{CommandResult, HealthEventType},
     fleet::{MarkDelivered, proposal::Kind},
 };
 use navarch_provider::{HostFault, ProviderError, Restart, timestamp::millis};
-use navarch_reports::driver_report::DRIVER_GRACE;
 use navarch_store::leader::{Controller, LeaderSession, Report};
 
 use super::provider_steps::{self, Setback, owner};

@@ -1,7 +1,7 @@
+use navarch_agent_protocol::machine_checks::{Action, problem};
 use navarch_fleet::{AGENT_LABEL, REPAIR_LABEL};
 use navarch_proto::api;
 use navarch_provider::{Machine, labels};
-use navarch_reports::machine_checks::{Action, problem};
 
 use super::{DEAD_PORT, node_faults::NodeFault};
 

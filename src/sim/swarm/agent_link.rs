@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
+use navarch_agent_protocol::STOP_REASON;
 use navarch_fleet::CommandState;
 use navarch_proto::{
     api::{AckCommandRequest, CommandResult},
     fleet::{MarkDelivered, proposal::Kind},
 };
-use navarch_reports::STOP_REASON;
 
 use super::{
     control_plane::ControlPlane,

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
-use navarch_fleet::{ConditionClass, RepairAction};
-use navarch_proto::api::MachineChecks;
-use navarch_reports::machine_checks::{
+use navarch_agent_protocol::machine_checks::{
     RELEASE_AFTER_MS, Rule, WARNING_LASTS_MS, built_in, check_custom_name,
 };
+use navarch_fleet::{ConditionClass, RepairAction};
+use navarch_proto::api::MachineChecks;
 
 use crate::durations::span;
 

@@ -1,3 +1,4 @@
+use navarch_agent_protocol::driver_report::DRIVER_GRACE;
 use navarch_fleet::{
     CommandState, Drain, FleetState, Instance, InstanceState, Liveness, Loss, Node, Repair,
     RepairAction, RepairStep, SchedulingState,
@@ -6,7 +7,6 @@ use navarch_proto::fleet::{
     FailInstance, FailureKind, PoolSpec, TerminateInstance, proposal::Kind,
 };
 use navarch_provider::timestamp::millis;
-use navarch_reports::driver_report::DRIVER_GRACE;
 
 use super::repairs;
 use crate::{operation::drain::drain_backoff::DrainBackoff, scheduler::lost_nodes::Protection};

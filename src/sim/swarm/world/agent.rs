@@ -1,7 +1,7 @@
 //! How simulated agents execute commands. They wait for idle GPUs by the rule of `navarch-agent`.
 
+use navarch_agent_protocol::idle_wait::{IdleWait, Processes};
 use navarch_fleet::{AWAIT_IDLE, NodeCommand};
-use navarch_reports::idle_wait::{IdleWait, Processes};
 
 use super::{Act, FLAWED_UPGRADE, Machine, World, machine::Task};
 use crate::swarm::{

@@ -1,6 +1,6 @@
 use std::{collections::BTreeMap, sync::Arc};
 
-use navarch_reports::idle_wait::Processes;
+use navarch_agent_protocol::idle_wait::Processes;
 
 use crate::swarm::{
     scenario::{Defect, NoticeKind, Remedy},

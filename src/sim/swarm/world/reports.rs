@@ -1,5 +1,9 @@
 //! The requests that a machine's agent sends.
 
+use navarch_agent_protocol::{
+    idle_wait::Processes,
+    machine_checks::{Rule, problem},
+};
 use navarch_fleet::{
     AGENT_LABEL, GPU_PROCESSES_LABEL, NVLINK_LABEL, PROGRAMS_LABEL, REPAIR_LABEL, TOPOLOGY_LABEL,
 };
@@ -9,10 +13,6 @@ use navarch_proto::api::{
     RegisterNodeRequest, ReportHealthRequest,
 };
 use navarch_provider::labels;
-use navarch_reports::{
-    idle_wait::Processes,
-    machine_checks::{Rule, problem},
-};
 
 use super::{
     ANNOUNCEMENT, FLAWED_UPGRADE, MAINTENANCE_WINDOW, Machine, Notice, UPGRADE, machine::GPUS,
