@@ -120,7 +120,7 @@ async fn zone_breaker_alert_is_suppressed_only_by_the_breaker_of_a_pool_in_that_
 #[tokio::test(flavor = "current_thread")]
 async fn lasting_overload_fires_an_alert_that_survives_a_leader_change() {
     let world = TestFleet::new(vec![pool("a", 0, 5)]);
-    let source = super::super::alert_rules::Overload(Arc::clone(&world.liveness));
+    let source = crate::alert::alert_rules::Overload(Arc::clone(&world.liveness));
     let mut controller = Alerts::default().with_source(Box::new(source));
     for _ in 0..=10 {
         assert_eq!(keys(&world), Vec::<String>::new());
