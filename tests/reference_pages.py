@@ -64,7 +64,7 @@ def keys() -> str:
     for name, block in sorted(json.loads(output("config", "schema"))["$defs"].items(), key=lambda item: item[1]["x-order"]):
         own = {key: one for key, one in block["properties"].items() if one["x-block"] == name}
         shared = {one["x-block"] for one in block["properties"].values()} - {name}
-        page += f"## {name}\n\n{block['description']}" + "".join(f" It also has the [{other}](#{other})." for other in sorted(shared)) + "\n\n"
+        page += f"## {name}\n\n{block['description']}" + "".join(f" It also has the keys of [{other}](#{other})." for other in sorted(shared)) + "\n\n"
         rows = ((f"`{key}`", kind(one), "**Required.** " * (key in block["required"]) + one["description"]) for key, one in own.items())
         page += table(["Key", "Type", "Meaning"], rows)
     return page

@@ -8,7 +8,10 @@ pub(crate) mod workload;
 use navarch_proto::fleet::{NotifierSpec, PoolSpec};
 
 use self::{notifier::NOTIFIER, workload::WORKLOAD};
-use crate::{key::block::keys, syntax::section::Section};
+use crate::{
+    key::block::{Block, keys},
+    syntax::{document::Value, section::Section},
+};
 
 keys! {
     /// A pool's scheduler and jobs. Without any key of `notifier`, the pool uses
@@ -20,19 +23,28 @@ keys! {
 }
 
 pub(crate) fn read_of_server(server: &Section<'_>, key: &str, spec: &mut Option<NotifierSpec>) {
-    let Some(block) = NOTIFIER.open(server, key) else { return };
+    let Some(block) = open(&NOTIFIER, server, key) else { return };
     reject_older_name(server, "notifier");
     *spec = Some(NOTIFIER.read(&block));
 }
 
 pub(crate) fn read_of_pool(section: &Section<'_>, key: &str, pool: &mut PoolSpec) {
-    let Some(block) = POOL_SCHEDULER.open(section, key) else { return };
+    let Some(block) = open(&POOL_SCHEDULER, section, key) else { return };
     reject_older_name(section, "notifier");
     reject_older_name(section, "workload");
     let has_any = |keys: Vec<&str>| keys.iter().any(|key| block.has(key));
     pool.notifier = has_any(NOTIFIER.names()).then(|| NOTIFIER.read(&block));
     pool.workload = has_any(WORKLOAD.names()).then(|| WORKLOAD.read(&block));
     reject_health_url(section, key, &mut pool.notifier);
+}
+
+/// Opens a `scheduler` block, whose name suggests that `scheduler: slurm` would do.
+fn open<'a, T: 'static>(block: &Block<T>, parent: &Section<'a>, key: &str) -> Option<Section<'a>> {
+    if matches!(parent.entry(key)?.node.value, Value::Scalar { .. }) {
+        parent.problem(key, "expected a map of keys, such as `{type: kubernetes}`");
+        return None;
+    }
+    block.open(parent, key)
 }
 
 fn reject_older_name(section: &Section<'_>, older: &str) {
@@ -86,6 +98,7 @@ mod tests {
             ("server: {scheduler: {}, notifier: {}}".to_owned(), "move its keys into `scheduler`"),
             (pool("scheduler: {}, notifier: {}"), "pools.p.notifier: cannot be combined"),
             (pool("scheduler: {}, workload: {}"), "pools.p.workload: cannot be combined"),
+            (pool("scheduler: slurm"), "such as `{type: kubernetes}`"),
             (pool("scheduler: {partiton: a}"), "did you mean `partition`?"),
             (pool("scheduler: {type: slurm}"), "pools.p.scheduler.slurm: missing"),
             (pool("scheduler: {webhook: {health_url: 'http://h'}}"), "in `server.scheduler`"),

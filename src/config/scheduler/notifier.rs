@@ -74,7 +74,8 @@ keys! {
 fn check(block: &Section<'_>, spec: &mut NotifierSpec) {
     for kind in ["slurm", "kubernetes", "webhook"] {
         if block.has(kind) && spec.r#type != kind {
-            block.warning(kind, format!("not used, because `type` is `{}`", spec.r#type));
+            let remedy = format!("set `type: {kind}`, or remove it");
+            block.warning(kind, format!("not used, because `type` is `{}`; {remedy}", spec.r#type));
         }
     }
     let (slurm, kubernetes) = (SLURM.open(block, "slurm"), KUBERNETES.open(block, "kubernetes"));

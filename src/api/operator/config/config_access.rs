@@ -104,8 +104,8 @@ pub(crate) fn check_pool_operator(present: &FleetSpec, wanted: &FleetSpec) -> Re
             None => "",
             Some(old) if old.budget != new.budget => ".budget",
             Some(old) if old.spares_from != new.spares_from => ".spares_from",
-            Some(old) if old.workload != new.workload => ".workload",
-            Some(old) if old.notifier != new.notifier => ".notifier",
+            Some(old) if old.workload != new.workload => ".workload (or `scheduler`)",
+            Some(old) if old.notifier != new.notifier => ".notifier (or `scheduler`)",
             Some(old) if !sources(new).is_subset(&sources(old)) => ".providers",
             Some(_) => continue,
         };
