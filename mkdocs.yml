@@ -37,6 +37,7 @@ nav:
       - Agent: agent.md
       - Slurm: slurm.md
       - Kubernetes: kubernetes.md
+      - Autoscalers and owners: owners.md
       - Workload system: workload-system.md
       - Topology: topology.md
   - Handle faults:
@@ -50,6 +51,7 @@ nav:
   - Operate:
       - Planned maintenance: maintenance.md
       - Scaling: scaling.md
+      - Incidents and reliability: incidents.md
       - Costs: costs.md
       - Security: security.md
       - Monitoring: monitoring.md

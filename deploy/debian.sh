@@ -72,6 +72,7 @@ for unit in navarch.service navarch-agent.service navarch-repair.socket navarch-
     add_file "$root/deploy/systemd/$unit" "usr/lib/systemd/system/$unit"
 done
 install -D -m 755 "$root/deploy/systemd/navarch-repair" "$package/usr/lib/navarch/navarch-repair"
+install -m 755 "$root/deploy/systemd/slurm-setup" "$package/usr/lib/navarch/slurm-setup"
 add_file "$root/deploy/systemd/navarch.sysusers" usr/lib/sysusers.d/navarch.conf
 mkdir -p "$package/etc/navarch/tls"
 

@@ -57,9 +57,9 @@ if [ "$base" = scratch ]; then
     while read -r path; do
         library "$path"
     done <"$work/libraries"
-    # NVML, which the agent loads if the container runtime mounts it, also needs these libraries.
+    # The host's NVML and nvidia-smi, which the agent uses, also need these libraries.
     while read -r path; do
-        for name in libdl.so.2 libpthread.so.0 librt.so.1; do
+        for name in libdl.so.2 libm.so.6 libpthread.so.0 librt.so.1; do
             [ ! -e "${path%/*}/$name" ] || library "${path%/*}/$name"
         done
     done < <(grep '/libc\.so' "$work/libraries" || true)

@@ -11,15 +11,17 @@ use std::{
 
 use prost::Message as _;
 
-const FILES: [&str; 16] = [
+const FILES: [&str; 18] = [
     "navarch/control_plane.proto",
     "navarch/fabric.proto",
+    "navarch/incident.proto",
     "navarch/operator.proto",
     "navarch/replica.proto",
     "navarch/rollout.proto",
     "navarch/fleet/v1/spec.proto",
     "navarch/fleet/v1/demand.proto",
     "navarch/fleet/v1/fabric.proto",
+    "navarch/fleet/v1/incident.proto",
     "navarch/fleet/v1/lifecycle.proto",
     "navarch/fleet/v1/rollout.proto",
     "navarch/fleet/v1/proposal.proto",
@@ -73,6 +75,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         // repeated messages.
         .type_attribute(".navarch.ApplyFleetRequest", "#[derive(Eq, Hash)]")
         .type_attribute(".navarch.ApplyFleetResponse", "#[derive(Eq, Hash)]")
+        .type_attribute(".navarch.OverrideBreakerResponse", "#[derive(Eq, Hash)]")
         .type_attribute(".navarch.OperationInfo", "#[derive(Eq, Hash)]")
         .message_attribute(".navarch.fleet.v1.AdvanceOperation", "#[derive(Eq, Hash)]")
         .type_attribute(".navarch.fleet.v1.TerminateInstance", "#[derive(Eq, Hash)]")

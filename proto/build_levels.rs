@@ -33,7 +33,8 @@ pub(crate) fn generate(pool: &DescriptorPool) -> Result<String, Box<dyn Error>> 
                 write_field(&mut body, &field)?;
             }
         }
-        let name = message.name();
+        // Prost writes the acronym in `GPUInfo` like a word.
+        let name = message.name().replace("GPU", "Gpu");
         writeln!(code, "pub fn {function}(message: &{module}::{name}) -> u32 {{ 0_u32\n{body}}}")?;
     }
     Ok(code)

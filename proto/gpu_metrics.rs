@@ -2,7 +2,15 @@
 //! fields, because an older replica would ignore a new field and read the absent value as 0. Every
 //! release treats a utilization of NaN as unknown.
 
-use crate::api::GpuMetrics;
+use crate::api::{GpuInfo, GpuMetrics};
+
+impl GpuInfo {
+    /// Returns whether the serial number, the part number or the InfoROM version is known.
+    #[doc(hidden)]
+    pub fn has_identity(&self) -> bool {
+        [&self.serial_number, &self.board_part_number, &self.inforom_version] != [""; 3]
+    }
+}
 
 impl GpuMetrics {
     /// GPU metrics in which every reading is unknown.

@@ -1,4 +1,12 @@
-use crate::fleet::{NotifierSpec, ProviderSpec};
+use crate::fleet::{NotifierSpec, PoolSpec, ProviderSpec, ReplaceWebhook};
+
+impl PoolSpec {
+    /// Returns whether the pool takes members from a Node selector or a Slurm partition.
+    pub fn selects_nodes(&self) -> bool {
+        let external = self.external.as_ref().filter(|_| !self.retiring);
+        external.is_some_and(|one| !one.node_selector.is_empty() || !one.partition.is_empty())
+    }
+}
 
 impl ProviderSpec {
     /// Returns whether the provider is in observe mode, in which Navarch launches, repairs and
@@ -19,5 +27,15 @@ impl NotifierSpec {
     /// waits for the node's jobs.
     pub fn is_workload_system(&self) -> bool {
         self.is_scheduler() || matches!(self.r#type.as_str(), "webhook" | "custom")
+    }
+}
+
+impl ReplaceWebhook {
+    /// Returns a webhook notifier with this URL and these headers. Both kinds of webhook share one
+    /// client and one set of rules for secrets.
+    #[doc(hidden)]
+    pub fn to_notifier(&self) -> NotifierSpec {
+        let (drain_url, headers) = (self.url.clone(), self.headers.clone());
+        NotifierSpec { r#type: "webhook".to_owned(), drain_url, headers, ..NotifierSpec::default() }
     }
 }

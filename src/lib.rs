@@ -150,12 +150,12 @@ pub mod client {
             GetOccupancy, GetOperation, GetPool, GetRollout, GetSweep, Heartbeat, ImportTopology,
             IssueCommand, ListBreakers, ListCommands, ListEvents, ListGivenUpGpus,
             ListInstanceTypes, ListInstances, ListNodes, ListOperations, ListPools, ListReplicas,
-            ListRollouts, ListSuspects, ListSweeps, ListTokens, OverrideBreaker, PausePool,
-            PauseRollout, PollCommands, PromoteReplica, RegisterNode, RemoveReplica, RenewNode,
-            RepairNode, ReportHealth, ReportPoolMetrics, ResetBreaker, ResetNodeSecret,
-            ResumeRollout, RetryOperation, RetryPool, RevokeToken, RotateToken, Rpc, ScalePool,
-            SendHeartbeat, StartRollout, StartSweep, TerminateInstance, TerminateOrphans,
-            TransferLeader, WhoAmI,
+            ListRollouts, ListSuspects, ListSweeps, ListTokens, OverrideBreaker, PauseFleet,
+            PausePool, PauseRollout, PollCommands, PromoteReplica, RegisterNode, RemoveReplica,
+            RenewNode, RepairNode, ReportHealth, ReportPoolMetrics, ResetBreaker, ResetNodeSecret,
+            ResolveNodes, ResumeRollout, RetryOperation, RetryPool, RevokeToken, RotateToken, Rpc,
+            ScalePool, SendHeartbeat, StartRollout, StartSweep, TerminateInstance,
+            TerminateOrphans, TransferLeader, WhoAmI,
         };
     }
 }

@@ -122,6 +122,7 @@ const ALLOWED_AT_THE_BOTTOM: &[(&str, &[&str])] = &[
     ("nvml-fabric", &[]),
     ("outbound", &["host"]),
     ("proto", &[]),
+    ("reboot", &[]),
     ("scheduler", &["host", "outbound", "proto"]),
     ("testing", &["proto"]),
 ];

@@ -55,8 +55,9 @@ while IFS= read -r line; do
         [[ $line != *NODE=* || -n $NODE ]] || fail "failed: $line"
         continue
     fi
-    timeout 60 bash -c "$line" </dev/null || fail "failed: $line"
+    timeout 60 bash -c "$line" </dev/null | tee "$dir/last" || fail "failed: $line"
 done <"$dir/walk"
+grep -q xid-95 "$dir/last" || fail "the last command does not report the injected fault"
 
 kill -TERM "$dev"
 wait "$dev" || fail "dev exited with an error"

@@ -65,7 +65,10 @@ def keys() -> str:
         own = {key: one for key, one in block["properties"].items() if one["x-block"] == name}
         shared = {one["x-block"] for one in block["properties"].values()} - {name}
         page += f"## {name}\n\n{block['description']}" + "".join(f" It also has the keys of [{other}](#{other})." for other in sorted(shared)) + "\n\n"
-        rows = ((f"`{key}`", kind(one), "**Required.** " * (key in block["required"]) + one["description"]) for key, one in own.items())
+        notes = dict.fromkeys(block["required"], "**Required.** ")
+        for key in block.get("else", {}).get("required", []):
+            notes[key] = f"**Required** without `{block['if']['required'][0]}`. "
+        rows = ((f"`{key}`", kind(one), notes.get(key, "") + one["description"]) for key, one in own.items())
         page += table(["Key", "Type", "Meaning"], rows)
     return page
 

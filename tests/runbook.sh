@@ -373,10 +373,26 @@ a_disk_is_slow() {
     [ ! -e r1/var/lib/navarch.test ] || fail "the file of the test is still there"
     check_group
 }
+rack_is() { [ "$(navarch list --pool racks --state "$1" --output name | wc -l)" -eq 4 ]; }
+has_lost_node() { [ -n "$(navarch list --pool racks --state lost --output name)" ]; }
+names_rack() { navarch status | grep "^breaker.*domain spine-1/rack-7 is open" >/dev/null; }
+# The rack is a whole pool and zone, so three breakers open.
 many_nodes_fail() {
+    local one
+    for one in dark-{1..4}; do
+        mkdir "$one" && touch "$one/kmsg"
+        NAVARCH_AGENT_TOKEN=$agent_token navarch agent --node-id "$one" --pool racks --topology spine-1/rack-7 --fake-gpus 1 \
+            --ca-file operator-ca.pem --kmsg "$one/kmsg" --state-dir "$one/state" >"$one/log" 2>&1 </dev/null &
+        echo $! >"$one/pid"
+        disown
+    done
+    await "the rack is in service" rack_is active,degraded
+    for one in dark-{1..4}; do kill_replica "$one"; done
+    await "status names the rack" names_rack
+    await "the rack is listed" rack_is silent
     run_section "$1"
-    navarch breaker list | grep 'rack 7' >output || fail "the breaker is not overridden"
-    navarch breaker reset pool training --reason "test finished" >output 2>&1 || fail "the override could not be reset"
+    await "the rack's nodes are declared lost" has_lost_node
+    for one in dark-{1..4}; do navarch node delete "$one" >output 2>&1 || fail "$one could not be deleted"; done
     check_group
 }
 a_pool_cannot_grow() {

@@ -178,6 +178,18 @@ groups:
           summary: "Problems that hold nodes{{ with $labels.pool }} in pool {{ . }}{{ end }}, and that Navarch does not repair: {{ $value }}"
           runbook_url: docs/checks.md#actions
 
+      - alert: NeedsOperator
+        # The leader decides how long a problem must last. The excluded kinds have rules of their own.
+        expr: >-
+          max by (job, kind, pool) (navarch_problems{alert="firing",
+          kind!~"backup|breaker|certificate|controller|disk|operation-blocked|overload|pool-short|provider|replica|state-mismatch"}) > 0
+        # No replica exports the series during an election.
+        keep_firing_for: 3m
+        labels: {severity: warning}
+        annotations:
+          summary: "Problems of kind {{ $labels.kind }}{{ with $labels.pool }} in pool {{ . }}{{ end }}; run `navarch status`"
+          runbook_url: docs/monitoring.md#problems
+
       - alert: PolicyUnusable
         expr: min by (job) (navarch_health_policy_usable) == 0
         for: 10m

@@ -399,6 +399,24 @@ tests:
               summary: "Blocked operations in pool a: 3"
               runbook_url: docs/monitoring.md#a-blocked-operation
 
+  # r2 takes over from r1 after a gap. A pending problem, and one with a rule of its own, trigger nothing.
+  - name: a node has no repair left
+    interval: 1m
+    input_series:
+      - {series: 'navarch_problems{job="navarch",instance="r1",kind="no-repair",pool="a",alert="firing"}', values: '1x9 stale'}
+      - {series: 'navarch_problems{job="navarch",instance="r2",kind="no-repair",pool="a",alert="firing"}', values: '_x12 1x8 stale'}
+      - {series: 'navarch_problems{job="navarch",instance="r1",kind="node-held",pool="a",alert="pending"}', values: '1x40'}
+      - {series: 'navarch_problems{job="navarch",instance="r1",kind="breaker",pool="",alert="firing"}', values: '1x40'}
+    alert_rule_test:
+      - alertname: NeedsOperator
+        eval_time: 11m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: navarch, kind: no-repair, pool: a}
+            exp_annotations:
+              summary: Problems of kind no-repair in pool a; run `navarch status`
+              runbook_url: docs/monitoring.md#problems
+      - {alertname: NeedsOperator, eval_time: 30m, exp_alerts: []}
+
   # r2 refuses connections only briefly, as when a fleet reconnects.
   - name: connections are refused
     interval: 1m

@@ -31,7 +31,8 @@ pub(super) async fn check_all(shared: &Shared, settings: &Settings) -> Vec<Healt
     let sample = shared.probe.sample().await;
     let hung_for = shared.probe.hung_for();
     let fault = source.driver_fault().or(fault);
-    let expected = shared.config.expected_gpus.unwrap_or(settings.gpus);
+    let expected =
+        shared.config.expected_gpus.unwrap_or_else(|| settings.gpus.max(source.installed()));
     let down = fault.as_ref().map(|fault| driver_down(shared, fault, expected));
     let without_driver = fault.zip(down.as_ref()).map(|(fault, down)| no_driver(fault.kind, down));
     // The driver's state is omitted while the driver hangs, because the state is unknown. It is
@@ -75,10 +76,12 @@ pub(super) async fn check_all(shared: &Shared, settings: &Settings) -> Vec<Healt
 }
 
 fn driver_down(shared: &Shared, fault: &DriverFault, expected_gpus: usize) -> DriverDown {
+    // A restart gets as much time as a boot, because a taint would keep the driver's new Pod out.
+    let waited = shared.probe.source().restarting_for().or_else(|| uptime(&shared.config.proc_dir));
     DriverDown {
         reason: fault.reason.clone(),
         is_installed: fault.kind != DriverFaultKind::NotInstalled,
-        is_booting: uptime(&shared.config.proc_dir).is_some_and(|uptime| uptime < DRIVER_GRACE),
+        is_booting: waited.is_some_and(|waited| waited < DRIVER_GRACE),
         expected_gpus,
     }
 }

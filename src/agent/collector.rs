@@ -1,7 +1,7 @@
 use std::time::Duration;
 
 use super::{
-    AgentError,
+    AgentError, evidence,
     gpu::{Counters, GpuEvents},
     outbox::{EventBatch, EventSource, NotAdded},
     shared::Shared,
@@ -50,6 +50,7 @@ impl Collector {
     fn poll(&mut self, shared: &Shared) -> EventBatch {
         let GpuEvents { mut events, dropped, readings } = shared.probe.source().take_news();
         events.extend(readings.iter().flat_map(|reading| self.counters.read(reading)));
+        evidence::note_counters(shared, readings);
         let counters = self.counters.take_changed();
         EventBatch { events, dropped, counters, ..EventBatch::by(EventSource::Driver) }
     }

@@ -1,4 +1,4 @@
-use std::time::Duration;
+use std::{sync::atomic::Ordering, time::Duration};
 
 use navarch_client::{Backoff, CallError, CallOptions, Failure, rpc::AckCommand};
 use navarch_proto::api::{AckCommandRequest, CommandResult, NodeCommand, NodeCommandType};
@@ -78,6 +78,10 @@ async fn execute_all(
         // because the control plane may still have received it.
         if is_repair {
             repair::report_state(shared);
+        }
+        // The control plane trusts only a driver version that is registered after the result.
+        if rollout::is_program(&command) && !repair::has(&command, "then_reboot", "true") {
+            shared.may_have_new_driver.store(true, Ordering::Release);
         }
         if let Err(error) = acknowledged {
             let id = &command.command_id;

@@ -109,7 +109,7 @@ impl Diagnostic {
         }
     }
 
-    fn command(&self, command_id: &str) -> Command {
+    pub(super) fn command(&self, command_id: &str) -> Command {
         let kept = KEPT_VARIABLES.iter().filter_map(|name| Some((name, std::env::var_os(name)?)));
         let mut command = Command::new(&self.program);
         command

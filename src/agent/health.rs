@@ -6,7 +6,7 @@ use navarch_proto::api::ReportHealthRequest;
 use tonic::Code;
 
 use super::{
-    checks::check_all, jitter::jittered, outbox::Batch, recent_events::RecentEvents,
+    checks::check_all, evidence, jitter::jittered, outbox::Batch, recent_events::RecentEvents,
     repeated_reports::is_healthy, shared::Shared,
 };
 
@@ -223,6 +223,7 @@ async fn report(
         Ok(answer) => {
             tracing::debug!(status = ?answer.message.node_status(), "health reported");
             shared.set_health_check_interval(answer.message.health_check_interval_seconds);
+            evidence::request(shared, answer.message.wanted_evidence);
             let digest = answer.message.machine_checks_digest;
             if shared.machine.as_ref().is_some_and(|machine| machine.set_digest(digest)) {
                 shared.check_requests.request();

@@ -1,15 +1,15 @@
 //! The heartbeat loop and its timing. The module is public so that load generators can use the same
 //! timing as agents.
 
-use std::time::Duration;
+use std::{sync::atomic::Ordering, time::Duration};
 
 use navarch_client::{CallOptions, Failure, rpc::Heartbeat};
 use navarch_proto::{
-    api::{HeartbeatRequest, NodeMetrics},
+    api::{HeartbeatRequest, HeartbeatResponse, NodeMetrics},
     timestamp::from_unix_ms,
 };
 
-use super::{gpu_processes, jitter::jittered, polls, shared::Shared, system::System};
+use super::{evidence, gpu_processes, jitter::jittered, polls, shared::Shared, system::System};
 
 /// Timeout for one heartbeat. Heartbeats that wait for a leader all arrive when one is elected, so
 /// this timeout bounds the burst after an outage. A node is considered lost after three intervals
@@ -129,6 +129,7 @@ async fn send_heartbeat(shared: &Shared, cpu: f64, memory: f64, failures: u32) -
         }),
     };
     let hangs = gpu_metrics.is_empty() && shared.clock.now().since(sampled_at) >= LONGEST_CALL;
+    evidence::note_metrics(shared, &gpu_metrics);
     let request = HeartbeatRequest {
         gpu_processes: gpu_processes::report(shared, &gpu_metrics, hangs).await,
         node_id: shared.config.node_id.clone(),
@@ -138,6 +139,7 @@ async fn send_heartbeat(shared: &Shared, cpu: f64, memory: f64, failures: u32) -
             memory_usage_percent: memory,
             gpu_metrics,
         }),
+        has_unstored_gpu_identity: shared.has_unstored_gpu_identity.load(Ordering::Acquire),
     };
     let version = shared.repeated_reports.version();
     let answer = shared.client().call::<Heartbeat>(request, &options).await;
@@ -147,15 +149,7 @@ async fn send_heartbeat(shared: &Shared, cpu: f64, memory: f64, failures: u32) -
             if failures >= WARN_AFTER_FAILURES {
                 tracing::info!(node = shared.config.node_id, failures, "heartbeats recovered");
             }
-            shared.next_interval(answer.message.next_interval_ms);
-            shared.process_reports.set_interval(answer.message.report_interval_ms);
-            shared.repeated_reports.observe(version, answer.message.health_version);
-            if answer.message.has_commands {
-                shared.poll_route.restart();
-            }
-            if answer.message.reconnect {
-                polls::reconnect(shared);
-            }
+            follow(shared, version, &answer.message);
             true
         }
         Err(error) if error.failure() == Failure::NotFound => {
@@ -174,6 +168,20 @@ async fn send_heartbeat(shared: &Shared, cpu: f64, memory: f64, failures: u32) -
             tracing::debug!(node = shared.config.node_id, %error, "heartbeat failed");
             false
         }
+    }
+}
+
+/// Applies the response to a heartbeat that was sent at health version `version`.
+fn follow(shared: &Shared, version: Option<u64>, response: &HeartbeatResponse) {
+    shared.next_interval(response.next_interval_ms);
+    shared.process_reports.set_interval(response.report_interval_ms);
+    shared.repeated_reports.observe(version, response.health_version);
+    evidence::request(shared, response.wanted_evidence);
+    if response.has_commands {
+        shared.poll_route.restart();
+    }
+    if response.reconnect {
+        polls::reconnect(shared);
     }
 }
 

@@ -15,6 +15,7 @@
 //! | [`NoticeSource`] (`notice_source`), `notices`, `notice_reader`, `notice_dates` | Polls the cloud for interruption notices |
 //! | `polls`, `poll_route`, `commands`, `command_history`, `diagnostic`, `diagnostic_socket` | Executes each node command once |
 //! | `repair` | GPU resets and reboots |
+//! | `evidence/` | Saves the evidence of a fault before the machine is repaired |
 //! | `dcgm/` | Polls DCGM's health watches |
 //! | [`MachineOptions`] (`machine/`) | Checks fabric ports, NVLink, PCIe, memory and disks, and runs custom checks |
 //! | `machine_id` | Detects the machine's instance ID |
@@ -40,6 +41,7 @@ mod dcgm;
 mod diagnostic;
 mod diagnostic_socket;
 mod error;
+mod evidence;
 pub mod gpu;
 mod gpu_processes;
 mod health;

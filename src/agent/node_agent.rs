@@ -2,16 +2,17 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use futures::{FutureExt as _, future::BoxFuture};
 use navarch_client::Client;
-use navarch_fleet::{GUIDS_LABEL, limits::MAX_LABELS};
+use navarch_fleet::{EVIDENCE_LABEL, GUIDS_LABEL, limits::MAX_LABELS};
 use navarch_host::{Clock, Spawner};
 use tokio_util::sync::CancellationToken;
 
 use super::{
-    AgentConfig, AgentError, NoticeSource, collector,
+    AgentConfig, AgentError, Diagnostic, NoticeSource, collector,
     command_history::CommandHistory,
     commands,
     credential::Credential,
     dcgm,
+    evidence::{self, Recorder},
     gpu::{GpuMap, GpuProbe},
     health, heartbeat,
     kernel_log::{KernelLog, LogOptions},
@@ -33,6 +34,7 @@ pub struct Agent {
     notices: Option<NoticeSource>,
     dcgm: Option<PathBuf>,
     machine: Option<MachineOptions>,
+    evidence: Option<Recorder>,
     /// The secret directory and the GPU polling interval set by [`Agent::for_load_test`].
     load_test: Option<(PathBuf, Duration)>,
 }
@@ -54,6 +56,7 @@ impl Agent {
             notices: None,
             dcgm: None,
             machine: None,
+            evidence: None,
             load_test: None,
         }
     }
@@ -75,6 +78,13 @@ impl Agent {
     #[must_use]
     pub fn with_machine_checks(self, options: MachineOptions) -> Self {
         Self { machine: Some(options), ..self }
+    }
+
+    /// Enables the collection of evidence after a fault. Archives are kept in the state directory.
+    /// `upload` runs with the path of each archive as its last argument.
+    #[must_use]
+    pub fn with_evidence(self, upload: Option<Diagnostic>) -> Self {
+        Self { evidence: Some(Recorder::new(upload, Arc::clone(&self.spawner))), ..self }
     }
 
     /// Reduces the agent's resource use, so that a load test can run thousands of agents in one
@@ -147,12 +157,26 @@ impl Agent {
         claim: Option<Arc<StateDir>>,
         stop: CancellationToken,
     ) -> Result<Shared, AgentError> {
-        let Self { mut config, client, clock, spawner, notices, dcgm, machine, load_test } = self;
+        let Self {
+            mut config,
+            client,
+            clock,
+            spawner,
+            notices,
+            dcgm,
+            machine,
+            evidence,
+            load_test,
+        } = self;
         let (secret_dir, local_interval) = load_test.unzip();
         let sys = machine.as_ref().and_then(|options| options.sys_dir.as_deref());
         let guids = sys.map(crate::adapter_guids::read).filter(|guids| !guids.is_empty());
         if let Some(guids) = guids.filter(|_| config.all_labels().len() < MAX_LABELS) {
             config.labels.entry(GUIDS_LABEL.to_owned()).or_insert(guids);
+        }
+        if let Some(recorder) = evidence.as_ref().filter(|_| config.all_labels().len() < MAX_LABELS)
+        {
+            config.labels.insert(EVIDENCE_LABEL.to_owned(), recorder.label().to_owned());
         }
         let origin = (clock.wall_ms(), clock.now());
         let machine = machine.map(|options| Monitor::new(options, Arc::clone(&spawner), origin));
@@ -187,6 +211,7 @@ impl Agent {
         };
         let mut shared = Shared::new(parts);
         shared.least_local_interval = local_interval.unwrap_or_default();
+        shared.evidence = evidence;
         Ok(shared)
     }
 }
@@ -202,6 +227,7 @@ async fn serve(shared: &Shared, history: CommandHistory) -> Result<(), AgentErro
         Box::pin(commands::run(shared, history)),
         Box::pin(notices::run(shared)),
         Box::pin(dcgm::run(shared)),
+        Box::pin(evidence::run(shared)),
         Box::pin(renewal::run(shared)),
     );
     Ok(())

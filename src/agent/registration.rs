@@ -1,4 +1,4 @@
-use std::time::Duration;
+use std::{sync::atomic::Ordering, time::Duration};
 
 use navarch_client::{Answer, Backoff, CallError, CallOptions, rpc::RegisterNode};
 use navarch_fleet::{REPAIR_WAIT_LABEL, limits::MAX_LABELS};
@@ -88,17 +88,18 @@ pub(super) async fn keep(shared: &Shared, mut registered: Registered) {
     }
 }
 
-/// Waits until the last registration is outdated: either a slow-starting driver now lists the GPUs,
-/// or the error that blocks a repair has changed.
+/// Waits until the last registration is outdated: a slow-starting or possibly upgraded driver now
+/// lists the GPUs, or the error that blocks a repair has changed.
 async fn until_outdated(shared: &Shared, registered: &Registered) {
     loop {
         shared.clock.sleep(COMPARE_EVERY.max(shared.least_local_interval)).await;
         if shared.repair_wait() != registered.repair_wait {
             return;
         }
-        if registered.gpus.is_empty()
+        if (registered.gpus.is_empty() || shared.may_have_new_driver.load(Ordering::Acquire))
             && shared.probe.describe().await.is_ok_and(|gpus| !gpus.is_empty())
         {
+            shared.may_have_new_driver.store(false, Ordering::Release);
             return;
         }
     }
@@ -153,7 +154,11 @@ async fn register(shared: &Shared, known_gpus: &[GpuInfo]) -> Result<Registered,
         // Delay registration during a GPU reset, because the GPU inventory would be empty.
         shared.clock.sleep(BACKOFF_RANGE.0).await;
     }
-    let gpus = if known_gpus.is_empty() { describe(shared).await } else { known_gpus.to_vec() };
+    let gpus = if known_gpus.is_empty() {
+        describe(shared).await
+    } else {
+        with_current_driver(shared, known_gpus).await
+    };
     let registered = Registered { gpus, repair_wait: shared.repair_wait() };
     let request = request(shared, &registered).await;
     let options = CallOptions::within(CALL_TIMEOUT);
@@ -177,6 +182,9 @@ async fn register(shared: &Shared, known_gpus: &[GpuInfo]) -> Result<Registered,
         return Err(Failure::Refused(response.message));
     }
     credential.set_secret_accepted(response.secret_accepted);
+    let is_unstored =
+        !response.gpu_identity_accepted && registered.gpus.iter().any(GpuInfo::has_identity);
+    shared.has_unstored_gpu_identity.store(is_unstored, Ordering::Release);
     shared.registered(&response.config.unwrap_or_default(), registered.gpus.len());
     tracing::info!(
         node = shared.config.node_id,
@@ -219,6 +227,16 @@ async fn describe(shared: &Shared) -> Vec<GpuInfo> {
     });
     shared.gpus.learn(&gpus);
     gpus
+}
+
+/// Returns `gpus` with the versions of the driver that is running now, if it answers.
+async fn with_current_driver(shared: &Shared, gpus: &[GpuInfo]) -> Vec<GpuInfo> {
+    let current = shared.probe.describe().await.unwrap_or_default();
+    let update = |gpu: &GpuInfo| {
+        let GpuInfo { driver_version, cuda_version, .. } = current.first().unwrap_or(gpu).clone();
+        GpuInfo { driver_version, cuda_version, ..gpu.clone() }
+    };
+    gpus.iter().map(update).collect()
 }
 
 async fn request(shared: &Shared, registered: &Registered) -> RegisterNodeRequest {

@@ -233,7 +233,8 @@ pub(super) fn has_no_gpus(shared: &Shared, command: &NodeCommand) -> bool {
         DriverFaultKind::NotRunning => gpus(command, "gpus").max(by_group),
         DriverFaultKind::VersionMismatch => 1,
     };
-    shared.config.expected_gpus.unwrap_or(expected) == 0
+    shared.config.expected_gpus.unwrap_or_else(|| expected.max(shared.probe.source().installed()))
+        == 0
 }
 
 /// Fetches the command again, retrying until the control plane responds. Returns `None` if the
@@ -261,7 +262,7 @@ pub(super) async fn pending(shared: &Shared, command: &NodeCommand) -> Option<No
 /// Waits until all expected GPUs respond. Returns a message with their count, or the problem if the
 /// wait times out.
 async fn wait_for_gpus(shared: &Shared, command: &NodeCommand) -> Result<String, String> {
-    let had = gpus(command, "gpus");
+    let had = gpus(command, "gpus").max(shared.probe.source().installed());
     let until = shared.clock.now() + DRIVER_GRACE;
     loop {
         let sample = shared.probe.sample().await;

@@ -18,6 +18,7 @@ use super::{
     AgentConfig, AgentError, NoticeSource,
     check_requests::CheckRequests,
     credential::Credential,
+    evidence::Recorder,
     gpu::{GpuMap, GpuProbe},
     kernel_log::KernelLog,
     machine::Monitor,
@@ -61,6 +62,10 @@ pub(super) struct Shared {
     settings: Mutex<Settings>,
     /// Set while the GPUs are being reset. The driver must not be queried during that time.
     pub(super) resets_gpus: AtomicBool,
+    /// Set if the control plane could not store the GPU serial numbers of the last registration.
+    pub(super) has_unstored_gpu_identity: AtomicBool,
+    /// Set after a rollout's program, until the driver's version has been read for a registration.
+    pub(super) may_have_new_driver: AtomicBool,
     /// Notified when a repair has been acknowledged, whether or not it succeeded.
     pub(super) repaired: Notify,
     pub(super) check_requests: CheckRequests,
@@ -68,6 +73,8 @@ pub(super) struct Shared {
     pub(super) poll_route: PollRoute,
     pub(super) process_reports: ProcessReports,
     pub(super) outage: Outage,
+    /// `None` if the agent collects no evidence.
+    pub(super) evidence: Option<Recorder>,
     /// The minimum interval for polling local state, such as GPU events.
     pub(super) least_local_interval: Duration,
     /// The cloud's current interruption and maintenance notices. `None` until they have been read.
@@ -153,10 +160,13 @@ impl Shared {
             registration_suspect: Notify::new(),
             settings: Mutex::new(settings),
             resets_gpus: AtomicBool::new(false),
+            has_unstored_gpu_identity: AtomicBool::new(false),
+            may_have_new_driver: AtomicBool::new(false),
             repaired: Notify::new(),
             check_requests: CheckRequests::default(),
             repeated_reports: RepeatedReports::default(),
             outage: Outage::default(),
+            evidence: None,
             poll_route: PollRoute::default(),
             process_reports: ProcessReports::default(),
             least_local_interval: Duration::ZERO,

@@ -31,16 +31,17 @@ const EXIT_STATUSES: [u32; 6] = [64, 75, 77, 78, 126, 127];
 /// stops the agent's unit.
 const SIGNALS: [u32; 2] = [9, 15];
 
-const TOOL_MESSAGES: [&str; 10] = [
+/// Errors of `nvidia-smi --gpu-reset` on a busy GPU. Sources: NVIDIA/NVSentinel#1690 and
+/// NVIDIA/gpu-operator#118.
+const IN_USE_MESSAGES: [&str; 2] =
+    ["In use by another client", "is currently in use by another process"];
+
+const TOOL_MESSAGES: [&str; 8] = [
     // A mistyped argument, as reported by getopt(3), Python's argparse, and TCLAP, which `dcgmi` uses.
     ": unrecognized option ",
     ": invalid option -- ",
     "error: unrecognized arguments: ",
     "PARSE ERROR: ",
-    // Errors of `nvidia-smi --gpu-reset` on a busy GPU. Sources: NVIDIA/NVSentinel#1690 and
-    // NVIDIA/gpu-operator#118.
-    "In use by another client",
-    "is currently in use by another process",
     // Errors of `dcgmi` when DCGM is unreachable or busy. Sources: `dcgmi/Command.cpp` and
     // `dcgmlib/src/dcgm_errors.c` in NVIDIA/DCGM.
     "Unable to connect to host engine",
@@ -56,13 +57,20 @@ pub fn could_not_run(error: &str, output: &str) -> bool {
     // error from the agent.
     if let Some(status) = number_after(error, "exit status") {
         let is_printed = |message: &&str| error.contains(message) || output.contains(message);
-        return EXIT_STATUSES.contains(&status) || TOOL_MESSAGES.iter().any(is_printed);
+        return EXIT_STATUSES.contains(&status)
+            || TOOL_MESSAGES.iter().any(is_printed)
+            || is_gpu_in_use(error, output);
     }
     if let Some(signal) = number_after(error, "signal") {
         return SIGNALS.contains(&signal);
     }
     AGENT_ERRORS.iter().any(|prefix| error.starts_with(prefix))
         || (error.starts_with('/') && PATH_ERRORS.iter().any(|text| error.contains(text)))
+}
+
+/// Returns whether the driver refused a GPU reset, because a process has the GPU open.
+pub fn is_gpu_in_use(error: &str, output: &str) -> bool {
+    IN_USE_MESSAGES.iter().any(|message| error.contains(message) || output.contains(message))
 }
 
 /// Returns whether the error of a command that could not run shows that its program had started.

@@ -31,7 +31,7 @@ pub struct DriverDown {
     pub reason: String,
     /// Whether the driver's library is present.
     pub is_installed: bool,
-    /// Whether the machine booted less than [`DRIVER_GRACE`] ago.
+    /// Whether the machine booted, or the driver began to restart, less than [`DRIVER_GRACE`] ago.
     pub is_booting: bool,
     /// Number of GPUs that the agent expects, or 0 if unknown.
     pub expected_gpus: usize,
@@ -76,7 +76,8 @@ impl DriverDown {
     /// Returns the health check message for a driver that is not running, on a machine that should
     /// have `expected` GPUs.
     pub fn message(&self, expected: usize) -> String {
-        let booting = if self.is_booting { " so far (the machine has just booted)" } else { "" };
+        let booting =
+            if self.is_booting { " so far (the driver may still be starting)" } else { "" };
         format!("0 of {expected} expected GPUs found{booting}: {}", self.reason)
     }
 }

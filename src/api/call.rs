@@ -223,6 +223,17 @@ impl Api {
         view.fleet.gate(self.store.log_time())
     }
 
+    /// Returns the time up to which heartbeats were received. Without a leader none are, which does
+    /// not make the nodes silent.
+    pub(super) fn watched_until(&self, fleet: &navarch_fleet::FleetState) -> LogTime {
+        let has_leader = |replica: &Replica| replica.leadership().borrow().leader.is_some();
+        if self.replica.as_ref().is_none_or(has_leader) {
+            self.store.log_time()
+        } else {
+            fleet.log_time()
+        }
+    }
+
     /// Converts a node to its API message, with the last heartbeat known to this replica.
     pub(super) fn node_info(&self, view: &View, node: &Node, gate: &mut Gate<'_>) -> NodeInfo {
         let (fleet, now) = (&view.fleet, self.store.log_time());
@@ -234,6 +245,11 @@ impl Api {
             zone: placement.zone.to_owned(),
             instance_type: placement.instance_type.to_owned(),
             silent: !node.is_gone() && self.liveness.is_silent(fleet, node, now),
+            state: self
+                .liveness
+                .node_state(fleet, node, self.watched_until(fleet))
+                .name()
+                .to_owned(),
             conditions: fleet.conditions_info(node, now),
             holds: fleet.holds_info(node, now),
             operation: node.operation().map(|operation| fleet.operation_info(operation, gate)),

@@ -27,11 +27,14 @@ mod errors;
 mod group;
 mod local;
 mod metrics;
+#[doc(hidden)]
+pub mod node_counts;
 mod operator;
 mod other_replicas;
 mod paging;
 mod placement;
 mod pool_info;
+mod problem_list;
 #[doc(hidden)]
 pub mod redundancy;
 mod turns;

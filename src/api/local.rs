@@ -63,6 +63,7 @@ impl LocalApi {
         cancel_rollout(CancelRolloutRequest) -> CancelRolloutResponse;
         get_occupancy(GetOccupancyRequest) -> GetOccupancyResponse;
         override_breaker(OverrideBreakerRequest) -> OverrideBreakerResponse;
+        pause_fleet(PauseFleetRequest) -> PauseFleetResponse;
         pause_pool(PausePoolRequest) -> PausePoolResponse;
         pause_rollout(PauseRolloutRequest) -> PauseRolloutResponse;
         repair_node(RepairNodeRequest) -> RepairNodeResponse;

@@ -2,13 +2,13 @@
 //! healthy, or as a ready spare, until it is marked as lost, so those counts are corrected using
 //! heartbeat times.
 
-use navarch_fleet::{FleetState, LogTime, Pool};
+use navarch_fleet::{FleetState, LogTime, NodeState, Pool};
 use navarch_proto::api::{PoolInfo, SparesInfo};
 use navarch_provider::drift::Drift;
 use navarch_scaling::Autoscalers;
 use navarch_store::liveness::Liveness;
 
-use crate::durations::relative;
+use crate::{durations::relative, node_counts::NodeCounts};
 
 /// The age in milliseconds from which the metrics in a scaling decision no longer count as current.
 const CURRENT_FOR_MS: u64 = 60_000;
@@ -21,8 +21,13 @@ pub(crate) fn info(fleet: &FleetState, liveness: &Liveness, pool: &Pool, now: Lo
     let healthy = fleet.nodes_in_pool(name).filter(|node| fleet.is_serving(node));
     let drifted = Drift::current(fleet, name).map_or(0, |drift| drift.instances().len());
     let author = pool.decision.as_ref().and_then(|last| Autoscalers::author(&last.reason));
+    let nodes = NodeCounts::of(fleet, liveness, fleet.nodes_in_pool(name), now);
     PoolInfo {
-        healthy_nodes: count(healthy.filter(|node| !liveness.is_silent(fleet, node, now))),
+        in_service: Some(nodes.count(NodeState::is_in_service)),
+        out_of_service: Some(nodes.count(NodeState::is_out_of_service)),
+        healthy_nodes: count(
+            healthy.filter(|node| !liveness.node_state(fleet, node, now).is_failed()),
+        ),
         drifted: u32::try_from(drifted).unwrap_or(u32::MAX),
         autoscaler: author.map_or(info.autoscaler, str::to_owned),
         reason: target_reason(pool, now),
@@ -51,7 +56,11 @@ pub(crate) fn ready_spares(
     pool: &str,
     now: LogTime,
 ) -> u32 {
-    count(fleet.ready_spares(pool).filter(|node| !liveness.is_silent(fleet, node, now)))
+    count(
+        fleet
+            .ready_spares(pool)
+            .filter(|node| liveness.node_state(fleet, node, now) == NodeState::Spare),
+    )
 }
 
 /// Returns the API form of a pool's spares, or `None` if the pool never had any.

@@ -4,6 +4,7 @@
 use std::{collections::BTreeSet, fmt, time::Duration};
 
 pub use navarch_cluster::ReplicaState;
+use navarch_fleet::{Problem, ProblemKind};
 use navarch_proto::api::{ListReplicasResponse, ReplicaInfo};
 
 /// How long a replica may be out of contact before it counts as unreachable. Used for responses
@@ -56,15 +57,19 @@ pub fn with_states(mut group: ListReplicasResponse) -> ListReplicasResponse {
     group
 }
 
-/// Returns a sentence for each known problem of the group's replicas.
-pub fn problems(group: &ListReplicasResponse) -> Vec<String> {
-    let affected = group.replicas.iter().filter(|replica| !replica.problem.is_empty());
-    let of_replicas = affected.map(|one| format!("{} is {}: {}", one.name, one.state, one.problem));
-    let mismatch = Some(group.state_mismatch.clone()).filter(|text| !text.is_empty());
+/// Returns the problems of the replicas that are known not to be live, and of differing states.
+pub fn problems(group: &ListReplicasResponse) -> Vec<Problem> {
+    let affected = group.replicas.iter().filter(|one| {
+        !one.problem.is_empty() || !["live", "unknown", ""].contains(&one.state.as_str())
+    });
+    let of_replicas = affected.map(|one| Problem::of_replica(&one.name, &one.state, &one.problem));
+    let mismatch = Some(&group.state_mismatch).filter(|text| !text.is_empty());
+    let mismatch = mismatch
+        .map(|text| Problem::new(ProblemKind::StateMismatch, "", text, "navarch replica list"));
     let mut all: Vec<_> = of_replicas.chain(mismatch).collect();
     // During a rejoin, two members have the same name.
     let mut seen = BTreeSet::new();
-    all.retain(|text| seen.insert(text.clone()));
+    all.retain(|one| seen.insert(one.key.clone()));
     all
 }
 

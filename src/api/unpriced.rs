@@ -1,8 +1,32 @@
 //! Reports machines without their own price, whose cost is unknown or an upper bound.
 
-use std::sync::Arc;
+use navarch_fleet::{EXTERNAL_PROVIDER, FleetState, LogTime, Price, UPPER_BOUND_NOTE};
 
-use navarch_fleet::{FleetState, Instance, UPPER_BOUND_NOTE};
+/// A billed instance, or a node of an external pool.
+pub(crate) struct BilledMachine<'a> {
+    pub(crate) pool: &'a str,
+    pub(crate) provider: &'a str,
+    pub(crate) since: LogTime,
+    pub(crate) price: Option<Price>,
+}
+
+/// Returns all machines that cost money now.
+pub(crate) fn billed_machines(fleet: &FleetState) -> impl Iterator<Item = BilledMachine<'_>> {
+    let instances = fleet.billed_instances().map(|one| BilledMachine {
+        pool: one.pool.as_str(),
+        provider: one.provider.as_str(),
+        since: one.rented_from(),
+        price: fleet.price_of(one),
+    });
+    instances.chain(fleet.pools().flat_map(|pool| members(fleet, pool.name.as_str())))
+}
+
+fn members<'a>(fleet: &'a FleetState, pool: &'a str) -> impl Iterator<Item = BilledMachine<'a>> {
+    let (provider, price) = (EXTERNAL_PROVIDER, fleet.member_price(pool));
+    let nodes = fleet.external_pool(pool).into_iter().flat_map(|_| fleet.nodes_in_pool(pool));
+    let members = nodes.filter(|node| node.instance_id.is_none());
+    members.map(move |node| BilledMachine { pool, provider, since: node.pool_since, price })
+}
 
 /// The current cost of a pool or of the fleet, and what makes its costs inexact.
 #[derive(Clone, Copy, Debug, Default)]
@@ -17,18 +41,25 @@ pub(crate) struct HourlyCost {
 impl HourlyCost {
     pub(crate) fn of_pool(fleet: &FleetState, pool: &str) -> Self {
         let has_upper_bound = fleet.has_upper_bound(pool);
-        Self { has_upper_bound, ..Self::of(fleet, fleet.billed_in_pool(pool)) }
+        let prices = fleet.billed_in_pool(pool).map(|one| fleet.price_of(one));
+        let prices = prices.chain(members(fleet, pool).map(|one| one.price));
+        Self { has_upper_bound, ..Self::of(prices) }
     }
 
     pub(crate) fn of_fleet(fleet: &FleetState) -> Self {
         let has_upper_bound = fleet.pools().any(|pool| fleet.has_upper_bound(pool.name.as_str()));
-        Self { has_upper_bound, ..Self::of(fleet, fleet.billed_instances()) }
+        Self { has_upper_bound, ..Self::of(billed_machines(fleet).map(|one| one.price)) }
     }
 
-    fn of<'a>(fleet: &FleetState, instances: impl Iterator<Item = &'a Arc<Instance>>) -> Self {
+    /// Returns whether there are machines, and none of them has a price.
+    pub(crate) fn is_unknown(self) -> bool {
+        self.unpriced > 0 && self.dollars <= 0.0
+    }
+
+    fn of(prices: impl Iterator<Item = Option<Price>>) -> Self {
         let mut cost = Self::default();
-        for instance in instances {
-            match fleet.price_of(instance) {
+        for price in prices {
+            match price {
                 Some(price) => cost.dollars += price.per_hour,
                 None => cost.unpriced += 1,
             }
@@ -60,12 +91,13 @@ pub(crate) fn cost_warnings(fleet: &FleetState) -> Vec<String> {
     let mut warnings = Vec::new();
     let pools = fleet.spec().into_iter().flat_map(|spec| &spec.pools);
     for name in pools.filter(|pool| pool.budget.is_some()).map(|pool| &pool.name) {
-        let unpriced = HourlyCost::of(fleet, fleet.billed_in_pool(name)).unpriced;
+        let unpriced = HourlyCost::of_pool(fleet, name).unpriced;
         if unpriced > 0 {
             let left_out = left_out(unpriced);
-            warnings.push(format!(
-                "the cost budget of pool {name} {left_out}; set the provider's `prices`"
-            ));
+            let key = fleet
+                .external_pool(name)
+                .map_or("the provider's `prices`", |_| "`external.price_per_hour`");
+            warnings.push(format!("the cost budget of pool {name} {left_out}; set {key}"));
         }
         // No price can help a machine whose market is not recorded, such as an adopted one.
         let lacks_market_price = fleet.billed_in_pool(name).any(|one| {

@@ -171,6 +171,7 @@ fn registration(number: u64) -> api::RegisterNodeRequest {
         memory_total: 80 << 30,
         driver_version: "570.86.15".to_owned(),
         cuda_version: "12.8".to_owned(),
+        ..Default::default()
     });
     api::RegisterNodeRequest {
         node_id: node_id(number),

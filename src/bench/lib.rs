@@ -6,6 +6,7 @@
 //! | `faults` | GPU faults injected into the agents' kernel logs |
 //! | `policy` | in-process health policy evaluation |
 //! | `controllers` | in-process passes of the leader's controllers |
+//! | `incidents` | in-process incidents and their report |
 //! | `credentials` | in-process verification of node secrets |
 //! | `target`, `load` | the group under load; closed-loop and open-loop request drivers |
 //! | `measure`, `histogram`, `report` | recording results in bounded memory |
@@ -17,6 +18,7 @@ mod error;
 mod faults;
 mod heartbeats;
 mod histogram;
+pub mod incidents;
 mod load;
 mod measure;
 pub mod policy;

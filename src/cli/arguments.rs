@@ -18,10 +18,12 @@ use super::{
     failure::Failure,
     fake_cloud::FakeCloudArguments,
     group::{
-        init::InitArguments, replica::ReplicaCommand, snapshot::SnapshotCommand, tls::TlsCommand,
+        chart_secrets::ChartSecretsArguments, init::InitArguments, replica::ReplicaCommand,
+        snapshot::SnapshotCommand, tls::TlsCommand,
     },
     health::{gpu::GpuCommand, policy::PolicyCommand},
     help,
+    incident::{IncidentCommand, reliability::ReliabilityArguments},
     instance::InstanceCommand,
     invocation::Invocation,
     listing,
@@ -31,6 +33,7 @@ use super::{
         list::ListArguments, uncordon::UncordonArguments, versions::VersionsArguments,
     },
     operation::{OperationCommand, drain::DrainArguments},
+    pause::{PauseArguments, ResumeArguments},
     pool::PoolCommand,
     provider::ProviderCommand,
     rollout::RolloutCommand,
@@ -38,6 +41,7 @@ use super::{
     settings::GlobalArguments,
     sim::SimCommand,
     status::{StatusArguments, explain::ExplainArguments, top::TopArguments},
+    support_bundle::SupportBundleArguments,
     topology::TopologyArguments,
     version::VersionArguments,
 };
@@ -54,7 +58,17 @@ pub(crate) struct Arguments {
 
 /// Returns the definition of the whole command line.
 pub(crate) fn definition() -> clap::Command {
-    help::grouped(listing::with_watch(Arguments::command(), ""))
+    help::grouped(ungrouped())
+}
+
+fn ungrouped() -> clap::Command {
+    listing::with_watch(Arguments::command(), "")
+}
+
+/// Parses a command line. The grouped help is rendered only after an error, which is how clap
+/// reports a request for help.
+pub(crate) fn parse(line: &[std::ffi::OsString]) -> Result<clap::ArgMatches, clap::Error> {
+    ungrouped().try_get_matches_from(line).or_else(|_| definition().try_get_matches_from(line))
 }
 
 /// The top-level subcommands.
@@ -62,6 +76,9 @@ pub(crate) fn definition() -> clap::Command {
 pub(crate) enum Command {
     /// Write the certificates, tokens and configuration files of a new, secured replica group
     Init(InitArguments),
+    /// Create the Secrets that a release of the Helm chart lacks
+    #[command(hide = true)]
+    ChartSecrets(ChartSecretsArguments),
     /// Run one replica of the control plane
     Server(ServerArguments),
     /// Run a local control plane with a fake cloud and its agents
@@ -80,6 +97,10 @@ pub(crate) enum Command {
     Uncordon(UncordonArguments),
     /// Cordon nodes and evict their workloads
     Drain(DrainArguments),
+    /// Stop launches, repairs, terminations, rollouts and scaling in the whole fleet
+    Pause(PauseArguments),
+    /// End the pause of the whole fleet; pools that were paused separately stay paused
+    Resume(ResumeArguments),
     /// List, inspect, cordon, drain and delete nodes
     #[command(subcommand)]
     Node(NodeCommand),
@@ -114,6 +135,11 @@ pub(crate) enum Command {
     Drift(VersionsArguments),
     /// Show the switches and NVLink domains of the nodes, or import or export them
     Topology(TopologyArguments),
+    /// List, inspect and annotate the outages of nodes
+    #[command(subcommand)]
+    Incident(IncidentCommand),
+    /// Report availability, fault rates, repair times and lost GPU-hours
+    Reliability(ReliabilityArguments),
     /// Show instance costs
     Cost(CostArguments),
     /// List and override the circuit breakers that pause node loss detection and replacement
@@ -145,6 +171,8 @@ pub(crate) enum Command {
     /// Save, inspect and restore snapshots of the fleet state
     #[command(subcommand)]
     Snapshot(SnapshotCommand),
+    /// Save the replicas' state without secrets, for a report of a bug in Navarch
+    SupportBundle(SupportBundleArguments),
     /// Run benchmarks
     #[command(subcommand)]
     Bench(BenchCommand),
@@ -187,6 +215,8 @@ impl Command {
             Self::Cordon(arguments) => arguments.run(invocation).await,
             Self::Uncordon(arguments) => arguments.run(invocation).await,
             Self::Drain(arguments) => arguments.run(invocation).await,
+            Self::Pause(arguments) => arguments.run(invocation).await,
+            Self::Resume(arguments) => arguments.run(invocation).await,
             Self::Node(command) => command.run(invocation).await,
             Self::Operation(command) => command.run(invocation).await,
             Self::Rollout(command) => command.run(invocation).await,
@@ -198,6 +228,8 @@ impl Command {
             Self::Top(arguments) => arguments.run(invocation).await,
             Self::Versions(arguments) | Self::Drift(arguments) => arguments.run(invocation).await,
             Self::Topology(arguments) => arguments.run(invocation).await,
+            Self::Incident(command) => command.run(invocation).await,
+            Self::Reliability(arguments) => arguments.run(invocation).await,
             Self::Cost(arguments) => arguments.run(invocation).await,
             Self::Breaker(command) => command.run(invocation).await,
             Self::Provider(command) => command.run(invocation).await,
@@ -210,10 +242,12 @@ impl Command {
             Self::Status(arguments) => arguments.run(invocation).await,
             Self::Replica(command) => command.run(invocation).await,
             Self::Snapshot(command) => command.run(invocation).await,
+            Self::SupportBundle(arguments) => arguments.run(invocation).await,
             Self::Bench(command) => command.run(invocation).await,
             Self::Sim(command) => command.run(invocation).await,
             Self::Token(command) => command.run(invocation).await,
             Self::Init(arguments) => arguments.run(invocation),
+            Self::ChartSecrets(arguments) => arguments.run(invocation).await,
             Self::Login(arguments) => arguments.run(invocation).await,
             Self::Logout => login::logout(invocation).await,
             Self::Openapi => invocation.printer.line(&format!("{:#}", navarch_api::openapi())),
@@ -255,6 +289,7 @@ impl Command {
                 Self::Dev(_)
                     | Self::Agent(_)
                     | Self::Init(_)
+                    | Self::ChartSecrets(_)
                     | Self::Openapi
                     | Self::Policy(_)
                     | Self::Tls(_)

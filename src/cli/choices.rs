@@ -3,39 +3,6 @@ use std::collections::BTreeMap;
 use clap::ValueEnum;
 use navarch_proto::api;
 
-/// A status to filter nodes by.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(crate) enum NodeStatusChoice {
-    /// Schedulable.
-    Active,
-    /// Unschedulable; running workloads continue.
-    Cordoned,
-    /// Workloads are being evicted.
-    Draining,
-    /// Unhealthy or lost.
-    Unhealthy,
-    /// The node's instance was terminated.
-    Terminated,
-    /// Kept free to replace a node that fails.
-    Spare,
-    /// In any status, with the health verdict `degraded`.
-    Degraded,
-}
-
-impl From<NodeStatusChoice> for api::NodeStatus {
-    fn from(choice: NodeStatusChoice) -> Self {
-        match choice {
-            NodeStatusChoice::Active => Self::Active,
-            NodeStatusChoice::Cordoned => Self::Cordoned,
-            NodeStatusChoice::Draining => Self::Draining,
-            NodeStatusChoice::Unhealthy => Self::Unhealthy,
-            NodeStatusChoice::Terminated => Self::Terminated,
-            // The API cannot filter for spare or degraded nodes, so the CLI applies those filters.
-            NodeStatusChoice::Spare | NodeStatusChoice::Degraded => Self::Unknown,
-        }
-    }
-}
-
 /// A state to filter instances by.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub(crate) enum InstanceStateChoice {
@@ -125,14 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn cli_flags_accept_the_same_status_state_and_type_names_that_tables_display() {
-        for choice in NodeStatusChoice::value_variants() {
-            let status = api::NodeStatus::from(*choice);
-            let value = choice.to_possible_value().unwrap();
-            let is_local = matches!(choice, NodeStatusChoice::Spare | NodeStatusChoice::Degraded);
-            let expected = if is_local { "unknown" } else { value.get_name() };
-            assert_eq!(expected, short(status.as_str_name(), "NODE_STATUS"));
-        }
+    fn cli_flags_accept_the_same_state_and_type_names_that_tables_display() {
         for choice in InstanceStateChoice::value_variants() {
             let state = api::InstanceState::from(*choice);
             let value = choice.to_possible_value().unwrap();

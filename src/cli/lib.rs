@@ -5,6 +5,7 @@
 //! |---|---|
 //! | `node`, `health`, `check`, `topology` | nodes, their GPUs and health policies, active checks, locations |
 //! | `operation`, `rollout`, `breaker`, `scheduler` | drains and repairs, and what delays them |
+//! | `incident` | outages, and the reliability report |
 //! | `pool`, `instance`, `provider`, `cost` | capacity |
 //! | `config`, `group`, `access` | the configuration; replicas and snapshots; tokens and sign-in |
 //! | `status`, `events` | views that span all domains |
@@ -43,6 +44,7 @@ mod file_argument;
 mod group;
 mod health;
 mod help;
+mod incident;
 mod instance;
 mod invocation;
 mod listing;
@@ -52,6 +54,7 @@ mod names;
 mod node;
 mod operation;
 mod output;
+mod pause;
 mod pool;
 mod provider;
 mod rollout;
@@ -61,7 +64,9 @@ mod settings;
 mod signals;
 mod sim;
 mod status;
+mod support_bundle;
 pub mod telemetry;
+mod time;
 mod topology;
 mod version;
 mod watch;
@@ -94,13 +99,13 @@ const SERVING_LEVEL: &str = "info,openraft=error,kube_client=off,kube_runtime=of
 pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
     // The work is done in a non-generic function, so that it is not compiled again in every crate
     // that calls the generic `main`.
-    run_arguments(arguments.into_iter().collect())
+    run_arguments(&arguments.into_iter().collect::<Vec<_>>())
 }
 
-fn run_arguments(arguments: Vec<OsString>) -> ExitCode {
+fn run_arguments(arguments: &[OsString]) -> ExitCode {
     // Monitoring systems run `agent check`, and would read a usage error's exit code as a fault.
     let is_plugin = arguments.windows(2).any(|words| words == ["agent", "check"]);
-    let parsed = arguments::definition().try_get_matches_from(arguments);
+    let parsed = arguments::parse(arguments);
     let parsed = parsed.and_then(|matches| Ok((Arguments::from_arg_matches(&matches)?, matches)));
     let (Arguments { global, command }, matches) = match parsed {
         Ok(arguments) => arguments,

@@ -4,7 +4,7 @@ use clap::{Arg, ArgAction, ArgMatches, Command};
 
 use super::failure::Failure;
 
-const LISTS: [&str; 18] = [
+const LISTS: [&str; 20] = [
     "audit",
     "breaker list",
     "check list",
@@ -14,12 +14,14 @@ const LISTS: [&str; 18] = [
     "events",
     "get",
     "gpu list",
+    "incident list",
     "instance list",
     "list",
     "node list",
     "node suspects",
     "operation list",
     "pool list",
+    "reliability",
     "replica list",
     "rollout list",
     "token list",

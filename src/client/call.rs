@@ -114,6 +114,11 @@ impl<'a> Call<'a> {
             let result = self.attempt(index, now, &exchange).await;
             match result.and_then(|reply| self.accept(index, reply)) {
                 Ok(reply) => return Ok((index, reply)),
+                Err(TryError::Silent) if self.was_cut_short(now) => {
+                    return Err(
+                        self.final_error(self.inner.dialler.clock.now().since(self.started))
+                    );
+                }
                 Err(error) => self.failed(index, error)?,
             }
         }
@@ -166,6 +171,14 @@ impl<'a> Call<'a> {
                 Err(TryError::Silent)
             }
         }
+    }
+
+    /// Returns whether an attempt to read began too close to the deadline for its timeout to replace
+    /// a replica's earlier explanation.
+    fn was_cut_short(&self, began: Instant) -> bool {
+        !self.method.writes
+            && self.deadline <= began + GRACE
+            && matches!(self.last, Some((_, TryError::Unavailable(_))))
     }
 
     fn kind(&self) -> ClientKind {

@@ -54,6 +54,7 @@ methods! {
         AckCommand(AckCommandRequest) -> AckCommandResponse: true, false;
         RenewNode(RenewNodeRequest) -> RenewNodeResponse: true, false;
         GetMachineChecks(GetMachineChecksRequest) -> GetMachineChecksResponse: false, false;
+        ReportEvidence(ReportEvidenceRequest) -> ReportEvidenceResponse: true, false;
         ListNodes(ListNodesRequest) -> ListNodesResponse: false, false;
         GetNode(GetNodeRequest) -> GetNodeResponse: false, false;
         IssueCommand(IssueCommandRequest) -> IssueCommandResponse: true, false;
@@ -64,6 +65,8 @@ methods! {
         ListPools(ListPoolsRequest) -> ListPoolsResponse: false, false;
         GetPool(GetPoolRequest) -> GetPoolResponse: false, false;
         PausePool(PausePoolRequest) -> PausePoolResponse: true, false;
+        PauseFleet(PauseFleetRequest) -> PauseFleetResponse: true, false;
+        ResolveNodes(ResolveNodesRequest) -> ResolveNodesResponse: false, false;
         RetryPool(RetryPoolRequest) -> RetryPoolResponse: true, false;
         Explain(ExplainRequest) -> ExplainResponse: false, false;
         ScalePool(ScalePoolRequest) -> ScalePoolResponse: true, false;
@@ -76,6 +79,10 @@ methods! {
         ListTokens(ListTokensRequest) -> ListTokensResponse: false, false;
         GetGpuHistory(GetGpuHistoryRequest) -> GetGpuHistoryResponse: false, false;
         RepairNode(RepairNodeRequest) -> RepairNodeResponse: true, false;
+        ListIncidents(ListIncidentsRequest) -> ListIncidentsResponse: false, false;
+        GetIncident(GetIncidentRequest) -> GetIncidentResponse: false, false;
+        AnnotateIncident(AnnotateIncidentRequest) -> AnnotateIncidentResponse: true, false;
+        GetReliability(GetReliabilityRequest) -> GetReliabilityResponse: false, false;
         ListOperations(ListOperationsRequest) -> ListOperationsResponse: false, false;
         GetOperation(GetOperationRequest) -> GetOperationResponse: false, false;
         CancelOperation(CancelOperationRequest) -> CancelOperationResponse: true, false;
@@ -120,6 +127,7 @@ methods! {
         GetFleetStatus(GetFleetStatusRequest) -> GetFleetStatusResponse: false, false;
     }
     "ReplicaService" {
+        GetSupportData(GetSupportDataRequest) -> GetSupportDataResponse: false, true;
         GetLevel(GetLevelRequest) -> GetLevelResponse: false, false;
         ChangeLevel(ChangeLevelRequest) -> ChangeLevelResponse: true, true;
         ListReplicas(ListReplicasRequest) -> ListReplicasResponse: false, false;

@@ -27,7 +27,8 @@ const EXPORT_ORDER: [(&str, &str); 12] = [
     ("host", "* out_of_service"),
     (
         "pool",
-        "providers strategy instance_type region zones single_zone ssh_keys labels image disk_gb \
+        "external mode \
+         providers strategy instance_type region zones single_zone ssh_keys labels image disk_gb \
          disk_type launch_template efa placement_group instance_template extra_nics \
          placement_policy tags external_ip max_run_duration user_data user_data_text \
          agent_package setup_commands ssh_user ssh_private_key_path ip_wait_timeout ssh_timeout \

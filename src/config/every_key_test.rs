@@ -26,6 +26,7 @@ server:
   max_registrations_per_second: 50
   interruption_lead: 65m
   maintenance_limit: 12h
+  evidence_timeout: 3m
   standalone_repair: [reset-gpu, reboot]
   require_token: true
   shared_agent_token: refuse

@@ -272,6 +272,8 @@ fn read_section(file: &Section<'_>, folder: &Path) -> Parts {
         policy_yaml: values.policy_yaml,
     };
     spares::check(file, &fleet);
+    pool::external::check_selectors(file, &fleet);
+    crate::pool::replace::check(file, &fleet);
     if let Some(server) = &server {
         let withheld = extra.secrets.withheld(&fleet);
         withheld.into_iter().for_each(|what| server.warning("secrets", what));

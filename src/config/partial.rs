@@ -91,6 +91,8 @@ pub fn with_pools(
         base.pools.extend(read);
         base.pools.sort_by(|left, right| left.name.cmp(&right.name));
         spares::check(file, &base);
+        pool::external::check_selectors(file, &base);
+        pool::replace::check(file, &base);
         base
     })
 }

@@ -23,8 +23,10 @@ use crate::{
     pool::{
         POOL, POOL_DEFAULTS,
         autoscaling::{AUTOSCALING, SCHEDULE_WINDOW},
+        external::EXTERNAL,
         metrics::{METRICS, PROMETHEUS, QUERIES},
         providers::POOL_PROVIDER,
+        replace::REPLACE_WEBHOOK,
         spares::SPARES,
     },
     provider::{
@@ -55,8 +57,13 @@ pub fn json_schema() -> Value {
         BOOT_DISK LAUNCH LAUNCH_TEMPLATE NETWORK_CARD PROVIDER HOST POOL POOL_PROVIDER SPARES
         AUTOSCALING SCHEDULE_WINDOW METRICS PROMETHEUS QUERIES BUDGET HEALTH EXPECT PORTS CHECK
         CUSTOM_CHECK ACTIVE_CHECK TOPOLOGY WORKLOAD MAINTENANCE_WINDOW DRIFT POOL_DEFAULTS
-        POOL_SCHEDULER
+        POOL_SCHEDULER EXTERNAL REPLACE_WEBHOOK
     }
+    // An external pool needs none of the keys that other pools require.
+    let pool = &mut blocks[POOL.name];
+    let required = std::mem::replace(&mut pool["required"], json!([]));
+    pool["if"] = json!({"required": ["external"]});
+    pool["else"] = json!({"required": required});
     json!({
         "$schema": "https://json-schema.org/draft/2020-12/schema",
         "title": "Navarch configuration",

@@ -101,6 +101,9 @@ keys! {
         interruption_lead: duration_or_zero().valid(check_lead) => settings.interruption_lead_ms;
         /// How long maintenance protects a faulty or unreachable machine. Default: `72h`.
         maintenance_limit: duration() => settings.maintenance_limit_ms;
+        /// How long after a fault its first repair waits for the agent to collect evidence.
+        /// Default: `2m`.
+        evidence_timeout: duration() => settings.evidence_timeout_ms;
         /// Automatic repairs of nodes that have no configured pool. The agents must allow them.
         /// Default: none.
         standalone_repair: texts().kind("list of reset-gpu,reboot").parsed(standalone_repairs)

@@ -110,15 +110,19 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
                 .with_schedulers(schedulers.clone()),
         )
     });
+    let announcer =
+        node::cordon_notifier::CordonNotifier::new(Arc::clone(notifiers), busy_keys.clone());
+    let dropped_notices = announcer.dropped.clone();
     let mut all: Vec<Box<dyn Controller>> = vec![
         Box::new(
             scheduler_nodes::SchedulerNodes::new(Arc::clone(notifiers), schedulers.clone())
+                .with_cluster_id(providers.cluster_id())
                 .with_rng(providers.rng().clone()),
         ),
         Box::new(operation::drain::drainer::Drainer::new(
             Arc::clone(notifiers),
             Arc::clone(liveness),
-            busy_keys.clone(),
+            busy_keys,
         )),
         Box::new(
             pool::autoscaler::Autoscaler::new(Arc::clone(metrics), autoscalers.clone())
@@ -128,6 +132,7 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
             instance::launch::provisioner::Provisioner::new(Arc::clone(providers))
                 .with_unresolved_launches(unresolved_launches.clone()),
         ),
+        Box::new(scheduler::members::Members(schedulers.clone())),
         Box::new(pool::spares::Spares::new(Arc::clone(liveness), schedulers.clone())),
         Box::new(
             pool::scale_down::ScaleDown::new(Arc::clone(liveness))
@@ -149,6 +154,11 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
             .aware_of(missing_instances.clone())
             .with_schedulers(schedulers.clone()),
         ),
+        Box::new(scheduler::silences::Silences {
+            liveness: Arc::clone(liveness),
+            missing_instances: missing_instances.clone(),
+            schedulers: schedulers.clone(),
+        }),
         Box::new(operation::machine_ends::MachineEnds::new(Arc::clone(providers))),
         Box::new(topology::locations::Locations::new(Arc::clone(providers))),
         Box::new(scheduler::node_labels::NodeLabels(Arc::clone(notifiers), schedulers.clone())),
@@ -168,6 +178,11 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
             Arc::clone(providers),
             schedulers.clone(),
         )),
+        Box::new(operation::hand_overs::HandOvers::new(
+            Arc::clone(providers),
+            Arc::clone(notifiers),
+            schedulers.clone(),
+        )),
         Box::new(operation::restarter::Restarter::new(Arc::clone(providers), schedulers.clone())),
         Box::new(
             instance::orphan::orphans::Orphans::new(Arc::clone(liveness), Arc::clone(providers))
@@ -175,7 +190,7 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
                 .with_missing_instances(missing_instances)
                 .with_schedulers(schedulers.clone()),
         ),
-        Box::new(node::cordon_notifier::CordonNotifier::new(Arc::clone(notifiers), busy_keys)),
+        Box::new(announcer),
         Box::new(notify::observer_dispatcher::ObserverDispatcher::new(
             observers.clone(),
             Arc::clone(notifiers),
@@ -185,9 +200,12 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
         Box::new(navarch_store::LevelController),
         Box::new(
             alert::alerts::Alerts::default()
+                .with_source(Box::new(scheduler::problems::SchedulerProblems(schedulers.clone())))
+                .with_source(Box::new(dropped_notices))
                 .with_source(Box::new(operation::waits::Waits(schedulers.clone())))
+                .with_source(Box::new(scheduler::neighbors::CompetingRepairs(schedulers.clone())))
                 .with_source(Box::new(schedulers))
-                .with_source(Box::new(alert::alert_rules::Overload(Arc::clone(liveness))))
+                .with_source(Box::new(alert::sources::Agents(Arc::clone(liveness))))
                 .with_source(Box::new(Arc::clone(&providers.counts)))
                 .with_source(Box::new(OrphanAlerts(Arc::clone(liveness)))),
         ),

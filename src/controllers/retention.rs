@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use navarch_fleet::{EventKind, FleetState, LogTime};
-use navarch_proto::fleet::{DropExpired, ExpireCommands, PausePool, proposal::Kind};
+use navarch_proto::fleet::{DropExpired, ExpireCommands, PauseFleet, PausePool, proposal::Kind};
 use navarch_store::leader::{Controller, LeaderSession, Report};
 
 const NAME: &str = "retention";
@@ -14,7 +14,7 @@ const LONGEST_PERIOD: Duration = Duration::from_secs(60);
 /// How much later than it was planned a proposal may be applied, in milliseconds.
 const COMMIT_MARGIN_MS: u64 = 60_000;
 
-/// The controller that expires overdue commands, resumes pools whose pause has expired, and deletes
+/// The controller that expires overdue commands, ends pauses that have expired, and deletes
 /// records past their retention period. It proposes only when something is due, so an idle fleet
 /// writes nothing.
 pub(crate) struct Retention;
@@ -33,9 +33,9 @@ impl Controller for Retention {
     }
 
     fn trigger_events(&self) -> &'static [EventKind] {
-        // These events wake the controller because the new command or pool pause may expire before
+        // These events wake the controller because the new command or pause may expire before
         // its next scheduled run.
-        &[EventKind::CommandQueued, EventKind::PoolPaused]
+        &[EventKind::CommandQueued, EventKind::PoolPaused, EventKind::FleetPaused]
     }
 
     fn works_while_adopting(&self) -> bool {
@@ -58,6 +58,10 @@ fn plan(fleet: &FleetState, now: LogTime) -> Vec<Kind> {
     let expired = [
         expire.then_some(Kind::ExpireCommands(ExpireCommands {})),
         drop_expired.then_some(Kind::DropExpired(DropExpired {})),
+        is_due(fleet.fleet_pause_expiry()).then(|| {
+            let reason = "the fleet's pause expired".to_owned();
+            Kind::PauseFleet(PauseFleet { reason, if_expired: true, ..PauseFleet::default() })
+        }),
     ];
     let resumed = fleet.pools().filter(|pool| is_due(pool.paused_until)).map(|pool| {
         Kind::PausePool(PausePool {
@@ -70,9 +74,9 @@ fn plan(fleet: &FleetState, now: LogTime) -> Vec<Kind> {
     expired.into_iter().flatten().chain(resumed).collect()
 }
 
-/// Returns the earliest time at which a pool's pause expires.
+/// Returns the earliest time at which a pause expires.
 fn next_resumption(fleet: &FleetState) -> Option<LogTime> {
-    fleet.pools().filter_map(|pool| pool.paused_until).min()
+    fleet.pools().filter_map(|pool| pool.paused_until).chain(fleet.fleet_pause_expiry()).min()
 }
 
 #[cfg(test)]

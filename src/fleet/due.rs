@@ -41,6 +41,7 @@ impl FleetState {
             metrics,
             history,
             gpu_record,
+            self.incidents.next_expiry(),
             remark.min(),
             lost,
         ]
@@ -53,6 +54,8 @@ impl FleetState {
     pub(crate) fn drop_time(&self, node: &Node) -> Option<LogTime> {
         let Liveness::Lost(loss) = &node.liveness else { return None };
         let is_kept = node.instance_id.is_some()
+            // The outage lasts while the scheduler lists the machine as down.
+            || self.is_confirmed_down(node)
             || !self.supports(Feature::LostNodeExpiry)
             || (self.supports(Feature::LastingHolds) && node.must_stay_out());
         (!is_kept).then(|| loss.at.plus_ms(self.settings.retain_terminated_ms))
@@ -65,6 +68,7 @@ impl Node {
     pub(crate) fn must_stay_out(&self) -> bool {
         self.operator_hold().is_some()
             || self.operation().is_some_and(|one| one.cause == Cause::Operator)
+            || self.hand_over().is_some()
             || self.faults().next().is_some()
     }
 }

@@ -241,6 +241,14 @@ event_kinds! {
     JobEvicted = "job-evicted";
     /// Navarch reset, restarted or terminated a machine that still had a job.
     JobEnded = "job-ended";
+    /// An operator set an incident's ticket number, or added a note.
+    IncidentAnnotated = "incident-annotated";
+    /// An operator paused the whole fleet, or changed that pause.
+    FleetPaused = "fleet-paused";
+    /// An operator ended the pause of the whole fleet, or it expired.
+    FleetResumed = "fleet-resumed";
+    /// The selectors of external pools changed a node's pool, or left it in doubt.
+    NodeSelected = "node-selected";
 }
 
 /// The object of a fleet event. Its string form is the `subject` field on the wire.

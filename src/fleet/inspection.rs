@@ -15,6 +15,7 @@ impl FleetState {
             ("instances", self.instances.is_consistent()),
             ("commands", self.commands.is_consistent()),
             ("histories", self.histories.is_consistent() && histories_have_nodes),
+            ("incidents", self.incidents.is_consistent()),
             ("requests", self.requests.is_consistent()),
         ];
         tables.into_iter().filter(|(_, consistent)| !consistent).map(|(name, _)| name).collect()

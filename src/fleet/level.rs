@@ -95,6 +95,7 @@ fn kind_level(kind: &Kind) -> u32 {
         | Kind::HoldScaleDown(_)
         | Kind::ReserveSpare(_)
         | Kind::ActivateSpare(_) => 1,
+        Kind::RecordMembers(_) => 3,
         Kind::RecordBoot(_)
         | Kind::RecordMachineEnd(_)
         | Kind::RecordPoolDemand(_)
@@ -110,7 +111,14 @@ fn kind_level(kind: &Kind) -> u32 {
         | Kind::RecordLocations(_)
         | Kind::RecordJobResults(_)
         | Kind::ChangeRollout(_) => 2,
-        Kind::RecordJobs(_) | Kind::ReopenDrain(_) => 3,
+        Kind::PauseFleet(_)
+        | Kind::RemoveNodes(_)
+        | Kind::RecordProblems(_)
+        | Kind::RecordJobs(_)
+        | Kind::ReopenDrain(_)
+        | Kind::AnnotateIncident(_)
+        | Kind::RecordEvidence(_)
+        | Kind::RecordSilence(_) => 3,
     }
 }
 

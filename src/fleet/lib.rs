@@ -47,6 +47,7 @@ mod group;
 mod health;
 mod idempotency_table;
 mod ids;
+mod incident;
 mod index;
 mod inspection;
 mod instance;
@@ -56,7 +57,9 @@ pub mod limits;
 mod node;
 mod operation;
 mod outcome;
+mod pause;
 mod pool;
+mod problem;
 mod proposal;
 mod provider;
 mod queries;
@@ -105,6 +108,14 @@ pub use ids::{
     CommandId, IdError, InstanceId, NodeId, NodeNumber, PoolName, ProviderName, ProviderRef,
     Revision, SessionId,
 };
+#[doc(hidden)]
+pub use incident::evidence::{EVIDENCE_LABEL, EVIDENCE_UPLOAD};
+#[doc(hidden)]
+pub use incident::text as incident_text;
+pub use incident::{
+    model::{IncidentClass, IncidentId, OUTAGE_BUCKETS_SECONDS, RepairOutcome},
+    report::ReliabilityGroup,
+};
 pub use instance::{
     launch_failures::{LaunchFailures, LaunchPlace},
     machine_settings::{LAUNCH_OPTIONS, boot_disk, entry_of, launch_options, machine_settings},
@@ -112,6 +123,8 @@ pub use instance::{
     state::InstanceState,
 };
 pub use level::{HIGHEST_LEVEL, LOWEST_LEVEL, needs_demand, required_level};
+#[doc(hidden)]
+pub use node::state::NodeState;
 pub use node::{
     command::{CommandState, NodeCommand},
     liveness::{LastSeen, Liveness, Loss},
@@ -120,6 +133,7 @@ pub use node::{
 };
 pub use operation::{
     gate::{Denial, Gate, GateRule, Permit},
+    hand_over::ReplaceMethod,
     hold::{DrainRequest, HoldOwner, OperatorHold},
     lifecycle::LIFECYCLE_LEVEL,
     model::{Cause, FinishedStep, Operation, OperationId, OperationState, Step, StepResult},
@@ -128,14 +142,21 @@ pub use operation::{
     restarts::BY_PROVIDER,
 };
 pub use outcome::{Applied, ApplyFault};
+pub use pause::model::Pause;
 pub use pool::{
     cooldown::Cooldown,
     metrics::{PoolMetrics, ReportedValue},
+    mode::Mode,
     model::{Pool, PoolCounts},
     spares::spares_summary,
 };
+#[doc(hidden)]
+pub use pool::{external::EXTERNAL_PROVIDER, mode::Restriction};
+#[doc(hidden)]
+pub use problem::model::{Problem, ProblemKind};
 pub use provider::model::{Backoff, BackoffKey, Offering};
 pub use rollout::{
+    expected_driver::version_matches,
     id::RolloutId,
     load::RolloutLoad,
     model::{Member, MemberState, Rollout, RolloutState},

@@ -3,6 +3,8 @@
 
 /// Maximum bytes in an identifier, or in a provider, region, zone or instance type name.
 pub const MAX_ID_BYTES: usize = 256;
+/// The maximum number of names in one lookup of nodes, and in the host lists of one command.
+pub const MAX_NODE_NAMES: usize = 10_000;
 /// Maximum labels per node.
 pub const MAX_LABELS: usize = 64;
 /// Maximum bytes in a label's key and value together, and in each node metadata string.
@@ -181,3 +183,22 @@ pub const MAX_FINISHED_SWEEPS: usize = 50;
 pub const MAX_JOB_RECORDS: usize = 10_000;
 /// Maximum number of jobs of one node in a log entry.
 pub const MAX_JOBS_PER_ENTRY: usize = 256;
+
+/// How long the record of an incident is kept after its end: 13 months.
+pub const RETAIN_OUTAGES_MS: u64 = 396 * 24 * 3_600 * 1000;
+/// Maximum records of incidents. Open ones are never deleted.
+pub const MAX_INCIDENT_RECORDS: usize = 250_000;
+/// Maximum encoded size of those records.
+pub const MAX_INCIDENT_BYTES: usize = 256 * 1024 * 1024;
+/// Maximum records of one node's incidents.
+pub const MAX_NODE_INCIDENTS: usize = 200;
+/// After this many incidents with one fault in 24 hours, a node's outages extend the last one.
+pub const MAX_DAILY_INCIDENTS: usize = 10;
+/// Maximum faults that one incident lists.
+pub const MAX_INCIDENT_FAULTS: usize = 16;
+/// Maximum repairs that one incident lists.
+pub const MAX_INCIDENT_REPAIRS: usize = 16;
+/// Maximum notes of one incident.
+pub const MAX_INCIDENT_NOTES: usize = 20;
+/// Maximum job records of all incidents, in addition to [`MAX_JOB_RECORDS`].
+pub const MAX_INCIDENT_JOBS: usize = 100_000;

@@ -2,7 +2,7 @@ use std::{fmt, sync::Arc};
 
 use imbl::OrdMap;
 use navarch_proto::{
-    api::Sweep,
+    api::{FleetPause, Sweep},
     fleet::{FleetSpec, RecordBackup, Settings, SpecRevision},
 };
 
@@ -23,6 +23,7 @@ use crate::{
     },
     idempotency_table::IdempotencyTable,
     ids::{PoolName, SessionId},
+    incident::table::IncidentTable,
     instance::table::InstanceTable,
     journal::Journal,
     node::{command_table::CommandTable, table::NodeTable},
@@ -60,6 +61,8 @@ pub struct FleetState {
     pub(crate) machine_tag: Arc<str>,
     /// Set while the fleet is in adopt mode, awaiting an operator's review.
     pub(crate) adoption: Option<Adoption>,
+    /// Set while the whole fleet is paused.
+    pub(crate) pause: Option<Arc<FleetPause>>,
     /// The time of the last restore from a snapshot, by the restoring host's wall clock, or 0.
     pub(crate) restored_ms: u64,
     /// The restore time of another group that has taken over the machines, or 0 if there is none.
@@ -80,7 +83,7 @@ pub struct FleetState {
     pub(crate) backoffs: OrdMap<Offering, Backoff>,
     /// Quarantined GPUs, by UUID.
     pub(crate) given_up_gpus: OrdMap<Arc<str>, Quarantine>,
-    /// GPU incident history. Empty at feature level 0.
+    /// The entries of GPU histories that belong to no incident. Empty at feature level 0.
     pub(crate) gpu_records: GpuRecordTable,
     /// API tokens, by id (the public part of the token).
     pub(crate) tokens: OrdMap<Arc<str>, Arc<Token>>,
@@ -102,6 +105,8 @@ pub struct FleetState {
     pub(crate) spending: OrdMap<SpendingKey, u64>,
     /// Firing alerts, by key. Empty at feature level 0.
     pub(crate) alerts: OrdMap<Arc<str>, Arc<Alert>>,
+    /// The problems that leaders have detected, by key. Empty below feature level 3.
+    pub(crate) problems: OrdMap<Arc<str>, Arc<navarch_proto::fleet::ProblemRecord>>,
     /// The number of the last operation. Current operations are stored with their nodes.
     pub(crate) last_operation: u64,
     pub(crate) finished_operations: OrdMap<OperationId, Arc<Operation>>,
@@ -113,6 +118,7 @@ pub struct FleetState {
     pub(crate) sweeps: OrdMap<u64, Arc<Sweep>>,
     /// What happened to jobs. Empty below feature level 3.
     pub(crate) jobs: JobTable,
+    pub(crate) incidents: IncidentTable,
     pub(crate) texts: SharedTexts,
 }
 
@@ -124,6 +130,7 @@ impl Default for FleetState {
             level: 0,
             machine_tag: Arc::default(),
             adoption: None,
+            pause: None,
             restored_ms: 0,
             superseded_ms: 0,
             spec: None,
@@ -150,6 +157,7 @@ impl Default for FleetState {
             last_backup: None,
             spending: OrdMap::new(),
             alerts: OrdMap::new(),
+            problems: OrdMap::new(),
             last_operation: 0,
             finished_operations: OrdMap::new(),
             last_rollout: 0,
@@ -157,6 +165,7 @@ impl Default for FleetState {
             last_sweep: 0,
             sweeps: OrdMap::new(),
             jobs: JobTable::default(),
+            incidents: IncidentTable::default(),
             texts: SharedTexts::default(),
         }
     }

@@ -42,6 +42,7 @@ pub use self::targets::{Channels, tells_workloads};
 pub use self::{
     alert_message::AlertMessage,
     alert_webhook::AlertWebhook,
+    notifier::ReplaceRequest,
     schedulers::{is_scheduler, scheduler},
 };
 pub use self::{

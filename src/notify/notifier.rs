@@ -13,6 +13,32 @@ pub struct Notice {
     pub at_ms: u64,
 }
 
+/// The body of a request to replace a machine. A value that is not known is empty.
+#[doc(hidden)]
+#[derive(Clone, Debug, PartialEq, Eq, serde::Serialize)]
+pub struct ReplaceRequest {
+    /// The idempotency key, which is the same in every repetition of the request.
+    pub id: String,
+    /// The ID of the operation, such as `op-17`.
+    pub operation_id: String,
+    /// The node's ID in Navarch.
+    pub node_id: String,
+    /// The node's pool.
+    pub pool: String,
+    /// The node's name in its scheduler, or else its host name.
+    pub name: String,
+    /// The UID of the Kubernetes Node.
+    pub uid: String,
+    /// The `providerID` of the Kubernetes Node.
+    pub provider_id: String,
+    /// The operation's cause, such as `fault`.
+    pub cause: String,
+    /// Why the machine should be replaced.
+    pub reason: String,
+    /// The descriptions of the node's faults.
+    pub faults: Vec<String>,
+}
+
 /// The progress of a drain, as reported by the workload system.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DrainStatus {
@@ -53,4 +79,10 @@ pub trait Notifier: Send + Sync {
     ///
     /// Returns an error if there was no valid response.
     async fn drain_status(&self, node_id: &str) -> Result<DrainStatus, NotifyError>;
+
+    /// Asks a machine's owner to replace it. Only the webhook of an external pool is called.
+    #[doc(hidden)]
+    async fn replace(&self, _request: &ReplaceRequest) -> Result<(), NotifyError> {
+        Err(NotifyError::Refused("this notifier cannot replace machines".to_owned()))
+    }
 }

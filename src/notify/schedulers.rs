@@ -12,6 +12,8 @@ use navarch_scheduler::{
 const TIMEOUT: Duration = Duration::from_secs(10);
 /// The default Slurm user for API calls.
 const SLURM_USER: &str = "root";
+/// The prefix of the drain reasons of LBNL Node Health Check (`helpers/node-mark-offline`).
+const NHC_PREFIX: &str = "NHC:";
 
 /// Returns whether `spec` configures a scheduler, which Navarch also polls for nodes and work.
 pub fn is_scheduler(spec: &NotifierSpec) -> bool {
@@ -48,6 +50,10 @@ fn slurm_options(spec: &SlurmSpec, clock: Clock, environment: Environment) -> Sl
         url: spec.url.clone(),
         user: user.to_owned(),
         credential,
+        health_check_prefixes: match spec.health_check_prefixes.is_empty() {
+            true => vec![NHC_PREFIX.to_owned()],
+            false => spec.health_check_prefixes.clone(),
+        },
         timeout: TIMEOUT,
         clock,
         environment,

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{
     DrainStatus, HealthTransition, NodeHealthObserver, Notice, Notifier, NotifyError,
+    ReplaceRequest,
     exchange::{Answer, exchange, quote},
     headers::expand,
 };
@@ -125,6 +126,11 @@ impl Notifier for Webhook {
 
     async fn drain(&self, notice: &Notice) -> Result<(), NotifyError> {
         self.notify("drain_url", &self.parts.drain_url, &body("drain", notice)).await
+    }
+
+    async fn replace(&self, request: &ReplaceRequest) -> Result<(), NotifyError> {
+        let post = self.client.post(parsed(&self.parts.drain_url)?).json(request);
+        self.send(post.header("idempotency-key", request.id.as_str())).await.map(drop)
     }
 
     async fn drain_status(&self, node_id: &str) -> Result<DrainStatus, NotifyError> {

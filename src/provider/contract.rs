@@ -93,6 +93,12 @@ pub trait Provider: Send + Sync {
         Ok(Restart::NotOffered)
     }
 
+    /// Returns the client for the cloud's autoscaling groups, if it has any.
+    #[doc(hidden)]
+    fn scaling_groups(&self) -> Option<&dyn ScalingGroups> {
+        None
+    }
+
     /// Checks with a dry run whether the credentials allow launching machines. Returns `None` if
     /// the provider has no dry run.
     async fn may_order(&self) -> Option<Result<(), ProviderError>> {
@@ -177,6 +183,17 @@ pub struct OrderCheck {
     pub shown: String,
     /// Likely problems, and the parts of the validation that could not run.
     pub warnings: Vec<String>,
+}
+
+/// The groups in which a cloud keeps a number of machines running.
+#[doc(hidden)]
+#[async_trait]
+pub trait ScalingGroups: Send + Sync {
+    /// Terminates a machine so that its group replaces it, unless it is already terminating.
+    async fn replace(&self, machine: &str, session: u64) -> Result<(), ProviderError>;
+
+    /// Returns whether the machine is terminated.
+    async fn is_terminated(&self, machine: &str) -> Result<bool, ProviderError>;
 }
 
 /// A provider's API rate limit, expressed as a token bucket.

@@ -79,6 +79,10 @@ impl Provider for Guarded {
         self.call(call, ProviderError::Unanswered).await
     }
 
+    fn scaling_groups(&self) -> Option<&dyn crate::ScalingGroups> {
+        self.provider.scaling_groups()
+    }
+
     fn has_topology(&self) -> bool {
         self.provider.has_topology()
     }

@@ -81,10 +81,12 @@ pub mod user_data;
 pub use self::call_counts::CallCounts;
 pub use aws::configured_aws_regions;
 #[doc(hidden)]
-pub use aws::signed_by;
+pub use aws::{ec2_machine, signed_by};
 pub use capacity::{MachineEnd, Reservation};
 #[doc(hidden)]
 pub use cloud::{LISTING_LAG, observes};
+#[doc(hidden)]
+pub use contract::ScalingGroups;
 pub use contract::{CallRate, HostFault, OrderCheck, Provider, Restart, Termination};
 #[allow(deprecated, reason = "released name")]
 pub use custom::{BuildOwn, OwnProviders};

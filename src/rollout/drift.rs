@@ -146,8 +146,10 @@ fn drift_obstacle(fleet: &FleetState, wanted: &FleetSpec, pool: &PoolSpec) -> Op
         |name: &str| wanted.providers.iter().any(|one| one.name == name && one.observes());
     if fleet.adoption().is_some() || fleet.superseded().is_some() {
         Some("the control plane is suspended after a snapshot restore")
-    } else if fleet.pool(&pool.name)?.paused {
-        Some("the pool is paused")
+    } else if let Some(pause) = fleet.pause_of(&pool.name) {
+        Some(pause.cause())
+    } else if navarch_fleet::Mode::of(pool) < navarch_fleet::Mode::Repair {
+        Some("the pool is not in repair mode")
     } else {
         pool.providers
             .iter()

@@ -33,6 +33,7 @@ pub fn info(fleet: &FleetState, rollout: &Rollout, now: Now) -> RolloutInfo {
         windows: spec.windows.iter().map(describe_window).collect(),
         created_at: Some(rollout.created_at.to_timestamp()),
         finished_at: rollout.finished_at.map(LogTime::to_timestamp),
+        expected_driver: spec.expected_driver.clone(),
         nodes: Vec::new(),
     }
 }

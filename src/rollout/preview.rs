@@ -162,6 +162,9 @@ fn job_notes(
         fleet.pool_spec(pool).is_some_and(|spec| occupancy >= spec.max_nodes)
     };
     let terminates_first = match rollout.spec.max_surge {
+        _ if rollout.pools().flatten().all(|pool| fleet.external_pool(pool.as_str()).is_some()) => {
+            "each machine is drained and handed over to its owner, before it has a replacement"
+        }
         Some(0) => "each machine is terminated before its replacement is launched",
         Some(_) => return notes,
         None if rollout.pools().flatten().all(|pool| is_full(pool.as_str())) => {
@@ -221,8 +224,7 @@ fn samples(fleet: &FleetState, rollout: &Rollout, step: Step) -> Vec<u64> {
     reason = "float-to-integer casts saturate"
 )]
 fn cost(fleet: &FleetState, expected: &[&Node], node_ms: u64) -> Option<u64> {
-    let price =
-        |node: &&Node| Some(fleet.instance_of(node)?.price_per_hour).filter(|one| *one > 0.0);
+    let price = |node: &&Node| Some(fleet.price_of_node(node)?.per_hour);
     let an_hour: f64 = expected.iter().map(price).sum::<Option<f64>>()?;
     Some((an_hour * node_ms as f64 / HOUR_MS * 100.0).round() as u64)
 }

@@ -116,11 +116,26 @@ pub(crate) fn spec(request: &StartRolloutRequest) -> Result<RolloutSpec, Request
         drain_deadline_ms: request.drain_deadline_ms,
         windows: windows.collect::<Result<_, _>>()?,
         ignores_pool_windows: request.ignore_pool_windows,
+        expected_driver: expected_driver(&request.expected_driver)?,
         only_drifted: request.drifted,
         selection: short(&selection(request)).to_owned(),
         reason: short(&request.reason).to_owned(),
         ..RolloutSpec::default()
     })
+}
+
+fn expected_driver(given: &str) -> Result<String, RequestError> {
+    let is_allowed = |one: char| one.is_ascii_alphanumeric() || ".*-_".contains(one);
+    let is_version = |text: &str| !text.is_empty() && text.chars().all(is_allowed);
+    let is_valid = given.len() <= MAX_ID_BYTES && given.split(',').map(str::trim).all(is_version);
+    if given.is_empty() || is_valid {
+        return Ok(given.to_owned());
+    }
+    Err(Invalid(format!(
+        "--expect-driver {:?} is not a version of at most {MAX_ID_BYTES} bytes; write one such as \
+         580.65.06 or '580.*'",
+        short(given)
+    )))
 }
 
 fn short(text: &str) -> &str {
@@ -243,18 +258,15 @@ fn candidates<'a>(
 /// Returns why a rollout cannot start on a node. A rollout that would have to wait, as for a paused
 /// pool, is rejected so that it does not begin unexpectedly later.
 pub(crate) fn obstacle(fleet: &FleetState, rollout: &Rollout, node: &Node) -> Option<String> {
+    if let Some(pause) = fleet.pause_of_node(node) {
+        return Some(pause.refusal());
+    }
     let pool = node.pool.as_ref().and_then(|pool| fleet.pool(pool.as_str()));
-    match (pool, fleet.instance_of(node)) {
-        (Some(pool), _) if pool.paused => {
-            Some(format!("pool {0} is paused; run `navarch pool resume {0}` first", pool.name))
-        }
+    match (pool, fleet.restriction(node)) {
         (Some(pool), _) if fleet.is_retiring(pool.name.as_str()) => {
             Some(format!("pool {} is being removed; narrow the selection", pool.name))
         }
-        (_, Some(instance)) if fleet.is_observed(instance) => Some(format!(
-            "provider {} is in observe mode; remove its `mode: observe` first",
-            instance.provider
-        )),
+        (_, Some(restriction)) => Some(restriction.with_remedy(navarch_fleet::Mode::Repair)),
         _ => fleet.unsuitability(rollout, node),
     }
 }

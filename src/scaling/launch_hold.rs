@@ -13,8 +13,8 @@ const COST_BUDGET: &str = "the monthly cost budget";
 /// Why a pool cannot launch the instances that it needs.
 #[derive(Clone, Debug)]
 pub enum LaunchHold {
-    /// An operator paused the pool.
-    Paused,
+    /// An operator paused the pool or the fleet. Contains [`navarch_fleet::Pause::cause`].
+    Paused(&'static str),
     /// A breaker is open, and the pool already has its minimum size.
     BreakerOpen,
     /// The pool's instances, including terminating ones, have reached `max_nodes`.
@@ -37,8 +37,8 @@ pub enum LaunchHold {
     NoJoinKey,
     /// The pool or a provider is configured incorrectly. Contains the error message.
     Misconfigured(String),
-    /// A provider cannot be used because of a capacity reservation, or because the pool is confined
-    /// to one zone. Contains the reason.
+    /// A provider cannot be used because of a capacity reservation, or because of the pool's mode
+    /// or single zone. Contains the reason.
     Excluded(String),
     /// None of the pool's locations is usable. Contains the reason for each location, and is empty
     /// if the pool has no provider.
@@ -119,7 +119,7 @@ fn joined(holds: &[LaunchHold]) -> String {
 impl fmt::Display for LaunchHold {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Paused => out.write_str("an operator paused the pool"),
+            Self::Paused(cause) => out.write_str(cause),
             Self::BreakerOpen => out.write_str(
                 "a circuit breaker is open because too many nodes failed or an operator opened \
                  it: until the breaker closes, the pool is refilled only up to min_nodes",

@@ -28,7 +28,7 @@ fn only_launches_blocked_by_the_cost_budget_get_the_metric_label_budget() {
         instance_type: "h100-8x".into(),
     };
     let others = [
-        LaunchHold::Paused,
+        LaunchHold::Paused("an operator paused the pool"),
         LaunchHold::BreakerOpen,
         LaunchHold::AtMaxNodes,
         LaunchHold::RelaunchLimit { pool: name() },

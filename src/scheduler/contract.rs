@@ -1,9 +1,12 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use async_trait::async_trait;
-use navarch_proto::fleet::NodeShape;
+use navarch_proto::fleet::{HandOver, NodeShape};
 
-use super::{FinishedWork, Resources, SchedulerError, WaitingWork, Work};
+use super::{
+    FinishedWork, GpuClients, NodeEvent, OwnerRequest, Ownership, Resources, SchedulerError,
+    WaitingWork, Work,
+};
 
 /// The prefix of the cordon reasons that Navarch sets. Navarch never changes a reason that an
 /// administrator has set.
@@ -51,6 +54,101 @@ pub trait Scheduler: Send + Sync {
     ///
     /// Returns an error if Navarch's cordon may still be in place.
     async fn release(&self, node: &str) -> Result<(), SchedulerError>;
+
+    /// Turns a [liftable](SchedulerNode::liftable) cordon into Navarch's own, with `reason`. The
+    /// node is read again first, and any other cordon is kept.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the cordon may not be Navarch's.
+    async fn take_over_cordon(&self, _node: &str, _reason: &str) -> Result<(), SchedulerError> {
+        Ok(())
+    }
+
+    /// Pauses a node's [`GpuClients`] for the fleet with the alphanumeric `tag`, or resumes them if
+    /// it is `None`. Daemons that another party has stopped stay stopped.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the node may be unchanged.
+    async fn pause_gpu_clients(
+        &self,
+        _node: &str,
+        _tag: Option<&str>,
+    ) -> Result<(), SchedulerError> {
+        Ok(())
+    }
+
+    /// Restarts a device plugin. Running jobs keep their GPUs.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the plugin may keep running.
+    async fn restart_device_plugin(&self, _pod: &Work) -> Result<(), SchedulerError> {
+        Ok(())
+    }
+
+    /// Cordons a node like [`Self::hold`], and protects it from autoscalers in the same write.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the node may still accept work.
+    async fn hold_protected(&self, node: &str, reason: &str) -> Result<(), SchedulerError> {
+        self.hold(node, reason).await
+    }
+
+    /// Sets or removes Navarch's protection from autoscalers. [`Self::release`] also removes it.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the node may be unchanged.
+    async fn set_protection(&self, _node: &str, _protects: bool) -> Result<(), SchedulerError> {
+        Ok(())
+    }
+
+    /// Asks a machine's owner to replace it, unless the request with this key was made before.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`SchedulerError::Refused`] only if the call had no effect.
+    async fn hand_over(
+        &self,
+        _target: &HandOver,
+        _request: &OwnerRequest,
+    ) -> Result<(), SchedulerError> {
+        Err(SchedulerError::Refused(format!("{} cannot replace machines", self.name())))
+    }
+
+    /// Removes what [`Self::hand_over`] has left on a node.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the node may be unchanged.
+    async fn end_hand_over(&self, _node: &str) -> Result<(), SchedulerError> {
+        Ok(())
+    }
+
+    /// Reports why a node's machine needs a replacement. An empty `why` withdraws the report.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the scheduler may not have received the report.
+    async fn report_replacement(&self, _node: &str, _why: &str) -> Result<(), SchedulerError> {
+        Ok(())
+    }
+
+    /// Adds an event about a node to the scheduler's event log, if it has one.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the scheduler may not have stored the event.
+    async fn record_event(
+        &self,
+        _node: &SchedulerNode,
+        _event: &NodeEvent,
+    ) -> Result<(), SchedulerError> {
+        Ok(())
+    }
 
     /// Evicts work from a cordoned node.
     ///
@@ -105,12 +203,12 @@ pub trait Scheduler: Send + Sync {
     async fn remove(&self, node: &str) -> Result<(), SchedulerError>;
 
     /// Reports Navarch's health verdict for a node to the scheduler. `why` is empty for a healthy
-    /// node.
+    /// node, and `None` withdraws the verdict.
     ///
     /// # Errors
     ///
     /// Returns an error if the scheduler may not have received the report.
-    async fn report_health(&self, _node: &str, _why: &str) -> Result<(), SchedulerError> {
+    async fn report_health(&self, _node: &str, _why: Option<&str>) -> Result<(), SchedulerError> {
         Ok(())
     }
 
@@ -174,6 +272,16 @@ pub struct Snapshot {
     pub warning: Option<String>,
 }
 
+/// An automatic cordon that Navarch may end after a repair.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct LiftableCordon {
+    /// Whether a health check, prolog or epilog caused the cordon.
+    pub is_from_check: bool,
+    /// When the problem was last found, in milliseconds since the Unix epoch, if known. The time of
+    /// an outage is omitted, because the scheduler notices one late.
+    pub since_ms: Option<u64>,
+}
+
 /// A node as reported by the scheduler.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SchedulerNode {
@@ -190,6 +298,8 @@ pub struct SchedulerNode {
     pub labels: BTreeMap<String, String>,
     /// The keys of the labels that Navarch has set.
     pub own_labels: Vec<String>,
+    /// The node's identity, and what other controllers are doing with it.
+    pub ownership: Ownership,
     /// Whether a machine exists for this node. If false, the node is a placeholder for a future
     /// machine.
     pub is_there: bool,
@@ -203,9 +313,13 @@ pub struct SchedulerNode {
     pub cordoned_by_us: Option<String>,
     /// Another party's reason for cordoning the node, or `None` if no other party has.
     pub cordoned_by_others: Option<String>,
-    /// Whether the scheduler set `cordoned_by_others` by itself, because it found a problem. If
+    /// Whether the scheduler or its health check set `cordoned_by_others` because of a problem. If
     /// false, an administrator or another controller did.
     pub is_cordoned_automatically: bool,
+    /// Set if the cordon is automatic, and the scheduler would use the node without it.
+    pub liftable: Option<LiftableCordon>,
+    /// The daemons that keep the node's GPUs open.
+    pub gpu_clients: GpuClients,
     /// Describes maintenance that an operator has announced without cordoning the node. Jobs may
     /// still start on the node.
     pub maintenance: Option<String>,

@@ -4,6 +4,8 @@
 //! |---|---|
 //! | `contract` | the [`Scheduler`] trait and its results: [`Snapshot`], [`SchedulerNode`] |
 //! | `work` | [`Work`]: a running job or Pod, and how it wants to be ended |
+//! | `gpu_clients` | [`GpuClients`]: the daemons that keep a node's GPUs open |
+//! | `ownership` | [`Ownership`]: what other controllers do with a node, and requests to its owner |
 //! | `waiting` | [`WaitingWork`]: what pending work requires |
 //! | `shape` | [`learn`]: what the scheduler can place on a pool's nodes |
 //! | `fit` | whether pending work fits a pool |
@@ -27,10 +29,12 @@ mod finished;
 mod fit;
 #[cfg(test)]
 mod fit_test;
+mod gpu_clients;
 mod idle_check;
 #[cfg(test)]
 mod idle_check_test;
 pub mod kubernetes;
+mod ownership;
 mod packing;
 mod shape;
 pub mod slurm;
@@ -38,12 +42,14 @@ mod waiting;
 mod work;
 
 pub use self::{
-    contract::{Ending, Eviction, OWN_REASON, Scheduler, SchedulerNode, Snapshot},
+    contract::{Ending, Eviction, LiftableCordon, OWN_REASON, Scheduler, SchedulerNode, Snapshot},
     demand::{Demand, demands},
     error::SchedulerError,
     finished::{FinishedWork, WorkResult, count_results},
     fit::PoolWork,
+    gpu_clients::{DevicePlugin, GpuClients},
     idle_check::IdleCheck,
+    ownership::{DriverUpgrade, NodeConditions, NodeEvent, OwnerRequest, Ownership},
     shape::learn,
     waiting::{Gang, Operator, Quota, Requirement, Resources, Toleration, WaitingWork},
     work::{Owner, Signal, Work},

@@ -55,6 +55,7 @@ pub use self::{
     losses::{Cause, Losses},
     report::write_full as write_full_report,
     run::FullRun,
+    scenario::trace::FaultChange,
     training::strategy::{spare_variants, variants},
 };
 #[allow(deprecated, reason = "released name")]

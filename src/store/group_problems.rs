@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use navarch_cluster::{GroupStatus, ReplicaState, ReplicaStatus};
+use navarch_cluster::{GroupStatus, ReplicaState, ReplicaStatus, Vitals};
+use navarch_fleet::{FleetState, LogTime, Problem, ProblemKind};
 
 use crate::FleetStore;
 
@@ -10,55 +11,82 @@ use crate::FleetStore;
 const UNHEALTHY_FOR: Duration = Duration::from_mins(1);
 /// How long a replica must be unreachable or behind. That covers a reboot of its machine.
 const ABSENT_FOR: Duration = Duration::from_mins(15);
+/// A certificate is a problem from 14 days before it expires.
+const EXPIRES_WITHIN_MS: u64 = 14 * 24 * 3_600_000;
+/// A disk is a problem once its free space is below both of these.
+const MIN_FREE_BYTES: u64 = 1 << 30;
+const MIN_FREE_PERCENT: u64 = 15;
 
-/// A possible problem of the replica group.
-#[derive(Debug, PartialEq, Eq)]
-pub struct GroupProblem {
-    /// The key of its alert.
-    pub key: String,
-    /// Its description, or `None` if a new leader does not know yet whether it exists.
-    pub text: Option<String>,
-    /// How long it must last before it raises an alert.
-    pub lasting: Duration,
-}
+const NEXT: &str = "navarch replica list";
 
 impl FleetStore {
     /// Returns the problems that the leader sees.
-    pub fn group_problems(&self) -> Vec<GroupProblem> {
-        match self.superseded() {
-            None => {
-                self.consensus().group_status().map(|status| of_group(&status)).unwrap_or_default()
-            }
-            text => {
-                vec![GroupProblem { key: "superseded".to_owned(), text, lasting: Duration::ZERO }]
-            }
+    #[doc(hidden)]
+    pub fn group_problems(&self, fleet: &FleetState, now: LogTime) -> Vec<Problem> {
+        if let Some(text) = self.superseded() {
+            return vec![Problem::new(ProblemKind::Superseded, "", text, NEXT)];
         }
+        let status = self.consensus().group_status();
+        status.map(|status| of_group(fleet, &status, now)).unwrap_or_default()
     }
 }
 
-fn of_group(status: &GroupStatus) -> Vec<GroupProblem> {
-    let mismatch = status.state_mismatch.clone().map(|text| GroupProblem {
-        key: "state-mismatch".to_owned(),
-        text: Some(text),
-        lasting: UNHEALTHY_FOR,
+fn of_group(fleet: &FleetState, status: &GroupStatus, now: LogTime) -> Vec<Problem> {
+    let mismatch = status.state_mismatch.as_ref().map(|text| {
+        Problem::new(ProblemKind::StateMismatch, "", text, NEXT).alert_after(UNHEALTHY_FOR)
     });
-    let mut all: Vec<_> = status.replicas.iter().filter_map(of_replica).chain(mismatch).collect();
+    let replicas = status.replicas.iter().filter_map(|one| of_replica(fleet, one));
+    let mut all: Vec<_> = replicas.chain(mismatch).collect();
+    for ReplicaStatus { name, vitals, .. } in &status.replicas {
+        let vitals = vitals.unwrap_or_default();
+        all.extend(full_disk(fleet, name, vitals));
+        all.extend(expiring_certificate(fleet, name, vitals, now));
+    }
     // During a rejoin, two members have the same name.
     all.sort_by(|one, other| one.key.cmp(&other.key));
     all.dedup_by(|one, other| one.key == other.key);
     all
 }
 
-fn of_replica(ReplicaStatus { name, state, problem, .. }: &ReplicaStatus) -> Option<GroupProblem> {
-    let lasting = match state {
-        ReplicaState::Live => return None,
-        ReplicaState::Unhealthy => UNHEALTHY_FOR,
-        ReplicaState::Behind | ReplicaState::Unreachable | ReplicaState::Unknown => ABSENT_FOR,
-    };
-    let separator = if problem.is_empty() { "" } else { ": " };
-    let text = (*state != ReplicaState::Unknown)
-        .then(|| format!("replica {name} is {}{separator}{problem}", state.as_str()));
-    Some(GroupProblem { key: format!("replica/{name}/not-live"), text, lasting })
+fn of_replica(fleet: &FleetState, replica: &ReplicaStatus) -> Option<Problem> {
+    let ReplicaStatus { name, state, problem, .. } = replica;
+    let problem = Problem::of_replica(name, state.as_str(), problem);
+    match state {
+        ReplicaState::Live => None,
+        ReplicaState::Unknown => fleet.last_known_problem(&problem.key),
+        ReplicaState::Unhealthy => Some(problem.alert_after(UNHEALTHY_FOR)),
+        ReplicaState::Behind | ReplicaState::Unreachable => Some(problem.alert_after(ABSENT_FOR)),
+    }
+}
+
+fn full_disk(fleet: &FleetState, name: &str, vitals: Vitals) -> Option<Problem> {
+    let text = format!("the disk of replica {name} is almost full; free space or enlarge it");
+    let problem = Problem::new(ProblemKind::Disk, name, text, "navarch replica list -o wide");
+    if vitals.disk_size_bytes == 0 {
+        return fleet.last_known_problem(&problem.key);
+    }
+    let least = MIN_FREE_BYTES.min(vitals.disk_size_bytes / 100 * MIN_FREE_PERCENT);
+    (vitals.disk_free_bytes < least).then(|| problem.alert_after(UNHEALTHY_FOR))
+}
+
+fn expiring_certificate(
+    fleet: &FleetState,
+    name: &str,
+    vitals: Vitals,
+    now: LogTime,
+) -> Option<Problem> {
+    let seconds = u64::try_from(vitals.certificate_ends).unwrap_or(0);
+    let ends = LogTime::from_ms(seconds.saturating_mul(1_000));
+    let text = format!(
+        "a certificate of replica {name} is valid only until {}; replace it",
+        ends.to_timestamp()
+    );
+    let problem =
+        Problem::new(ProblemKind::Certificate, name, text, "navarch replica list -o json");
+    if vitals == Vitals::default() {
+        return fleet.last_known_problem(&problem.key);
+    }
+    (seconds > 0 && ends < now.plus_ms(EXPIRES_WITHIN_MS)).then_some(problem)
 }
 
 #[cfg(test)]
@@ -87,6 +115,28 @@ mod tests {
     }
 
     #[test]
+    fn full_disk_and_expiring_certificate_are_problems_but_unknown_values_are_not() {
+        for (free_mib, size_mib, days, expected) in [
+            (0, 0, 0, ""),
+            (2_000, 900_000, 15, ""),
+            (500, 1_000, 0, ""),
+            (0, 10_000, 15, "disk/a"),
+            (1_000, 10_000, 13, "certificate/a disk/a"),
+        ] {
+            let vitals = Some(Vitals {
+                disk_free_bytes: free_mib << 20,
+                disk_size_bytes: size_mib << 20,
+                certificate_ends: days * 86_400,
+            });
+            let replicas = vec![ReplicaStatus { vitals, ..replica("a", ReplicaState::Live, "") }];
+            let status = GroupStatus { replicas, ..Default::default() };
+            let problems = of_group(&FleetState::default(), &status, LogTime::default());
+            let keys: Vec<_> = problems.iter().map(|one| one.key.as_str()).collect();
+            assert_eq!(keys.join(" "), expected);
+        }
+    }
+
+    #[test]
     fn each_replica_that_is_not_live_is_one_problem_and_an_unknown_state_decides_nothing() {
         let replicas = vec![
             replica("a", ReplicaState::Live, ""),
@@ -100,14 +150,13 @@ mod tests {
             state_mismatch: Some("differs".to_owned()),
             ..Default::default()
         };
-        let problems = of_group(&status);
+        let problems = of_group(&FleetState::default(), &status, LogTime::default());
         let found: Vec<_> =
-            problems.iter().map(|one| (&*one.key, one.text.as_deref(), one.lasting)).collect();
+            problems.iter().map(|one| (&*one.key, &*one.text, one.lasting)).collect();
         let expected = [
-            ("replica/b/not-live", Some("replica b is unhealthy: its disk hangs"), UNHEALTHY_FOR),
-            ("replica/c/not-live", Some("replica c is unreachable"), ABSENT_FOR),
-            ("replica/d/not-live", None, ABSENT_FOR),
-            ("state-mismatch", Some("differs"), UNHEALTHY_FOR),
+            ("replica/b/not-live", "replica b is unhealthy: its disk hangs", UNHEALTHY_FOR),
+            ("replica/c/not-live", "replica c is unreachable", ABSENT_FOR),
+            ("state-mismatch", "differs", UNHEALTHY_FOR),
         ];
         assert_eq!(found, expected);
     }

@@ -26,8 +26,7 @@ pub mod backup;
 mod compat;
 mod consensus;
 mod error;
-#[doc(hidden)]
-pub mod group_problems;
+mod group_problems;
 mod heartbeat_timing;
 #[doc(hidden)]
 pub mod held_orphans;

@@ -2,7 +2,7 @@
 //! replicated state marks a node as lost only later, and an open breaker can delay that
 //! indefinitely.
 
-use navarch_fleet::{FleetState, LogTime, Node};
+use navarch_fleet::{FleetState, LogTime, Node, NodeState};
 
 use crate::{
     heartbeat_timing::{interval_hint_ms, timeout_ms},
@@ -21,6 +21,13 @@ pub fn is_silent(fleet: &FleetState, node: &Node, seen: LogTime, now: LogTime) -
 }
 
 impl Liveness {
+    /// Returns the state that every output shows for the node.
+    #[doc(hidden)]
+    pub fn node_state(&self, fleet: &FleetState, node: &Node, now: LogTime) -> NodeState {
+        let seen = LogTime::from_ms(self.last_seen_ms(fleet, node.number));
+        fleet.node_state(node, is_silent(fleet, node, seen, now))
+    }
+
     /// Returns whether the node has sent a heartbeat, and its next one is overdue.
     #[doc(hidden)]
     pub fn is_silent(&self, fleet: &FleetState, node: &Node, now: LogTime) -> bool {

@@ -13,6 +13,7 @@ mod connections;
 mod cut_off;
 mod cutoff;
 mod durability;
+mod external_pools;
 mod failover;
 mod foreign_credentials;
 mod formation;

@@ -181,6 +181,30 @@ async fn pool_scoped_token_sees_and_changes_only_the_operations_of_its_pool() {
 }
 
 #[tokio::test]
+async fn pool_scoped_token_sees_the_fleet_pause_but_cannot_change_it() {
+    let turn = Turn::take().await;
+    let (group, folder) = fleet(&turn).await;
+    let (server, file) = (group.address(0), folder.path().join("bo"));
+    let made = format!("token create bo --role operator --pool lab --out {}", file.display());
+    for line in [made, format!("pause --reason {MARKER}")] {
+        assert!(cli_output(server, &line).await.starts_with("0 "), "{line}");
+    }
+    for (line, code, text) in [
+        ("pause", "6 ", "affects the whole fleet"),
+        ("resume", "6 ", "affects the whole fleet"),
+        ("pool resume lab", "0 ", "`navarch resume`"),
+        ("status", "0 ", "an operator paused the fleet"),
+        ("explain pool lab", "0 ", "`navarch resume`"),
+        ("node repair --pool lab --replace", "1 ", "`navarch resume`"),
+        ("rollout start --pool lab --action replace --yes", "1 ", "`navarch resume`"),
+    ] {
+        let output = cli_output_as(&file, server, line);
+        assert!(output.starts_with(code) && output.contains(text), "{line}: {output}");
+        assert!(!output.contains(MARKER), "{line}: {output}");
+    }
+}
+
+#[tokio::test]
 async fn revoking_a_token_closes_its_event_stream_and_metrics_endpoint_can_require_a_token() {
     let turn = Turn::take().await;
     let mut options = group();

@@ -57,23 +57,23 @@ async fn web_ui_groups_nodes_by_topology_and_shows_a_failing_rack_as_one_problem
     assert!(text.contains("spine/leaf-a (source: agent)") && text.contains("rack-a ("), "{text}");
 
     // All four nodes of one rack fail, as does `c0` outside the rack. That is not enough to open
-    // the circuit breaker of the `spine` switch.
-    for node in ["a0", "a1", "a2", "a3", "c0"] {
+    // the circuit breaker of the `spine` switch. The second report confirms each fault.
+    for node in ["a0", "a1", "a2", "a3", "c0"].repeat(2) {
         report(&client, node, api::HealthStatus::Unhealthy).await;
     }
-    shows("/ui/", "<bdi>c0</bdi></a> is unhealthy").await.unwrap();
-    let command = "breaker override domain spine/leaf-a --for 1h --reason TEXT";
+    shows("/ui/", "Node c0 is unhealthy").await.unwrap();
+    let command = "breaker override --overlapping --for 1h --reason gone domain spine/leaf-a";
     let page = shows("/ui/", command).await.unwrap();
     assert_eq!(page.matches("Replacements are stopped in").count(), 1, "{page}");
-    assert_eq!(page.matches("</a> is unhealthy").count(), 1, "{page}");
+    assert!(page.contains("<h1>Two problems"), "{page}");
     // Overriding the circuit breaker of the rack's NVLink domain leaves the breaker of its switch
     // open, which the CLI must point out.
-    let (_, text) = run(address, &command.replace("spine/leaf-a", "nvlink:rack-a"));
+    let (_, text) = run(address, "breaker override domain nvlink:rack-a --for 1h --reason gone");
     assert!(text.contains("unless another open breaker applies"), "{text}");
     let (_, text) = run(address, "explain node a0");
     assert!(text.contains("timeout suspended while a circuit breaker is open"), "{text}");
     assert_eq!(run(address, command).0, 0);
-    // With both circuit breakers overridden, the web UI lists the rack's four nodes as unhealthy,
+    // With both circuit breakers overridden, the web UI lists the rack's four nodes as one problem,
     // together with `c0`.
-    shows("/ui/", "5 nodes</a> of <bdi>p</bdi> are unhealthy").await.unwrap();
+    shows("/ui/", "5 nodes of pool p have the same problem").await.unwrap();
 }

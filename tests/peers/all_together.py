@@ -163,7 +163,7 @@ class Fleet:
         print(f"The web UI:\n{self.group.fleet_page()}\n", flush=True)
 
     def problems(self) -> str:
-        return self.group.fleet_page().partition("Needs attention")[2].partition("\nNodes\n")[0]
+        return self.group.fleet_page().partition("Needs attention")[2].partition("\nNodes\n")[0].partition("Out of service")[0]
 
     def gpus_fail_and_the_leader_dies(self) -> None:
         for pool, machine in self.busy.items():
@@ -190,7 +190,7 @@ class Fleet:
             self.group.kill_leader()
             time.sleep(OUTAGE_SECONDS)
             self.show("explain pool batch")
-            assert self.problems().count("cannot read its scheduler") == len(self.schedulers)
+            assert self.problems().count("cannot use the scheduler") == len(self.schedulers)
 
     def idle_machines_vanish(self) -> None:
         idle = self.group.nodes("active") - set(self.busy.values())

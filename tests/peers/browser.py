@@ -280,6 +280,27 @@ def ui_passes_accessibility_checks(browser: Browser, group: Group) -> None:
     assert not violations, "\n".join(violations)
 
 
+def button_pauses_and_resumes_the_fleet(browser: Browser, group: Group) -> None:
+    def submit(action: str) -> None:
+        browser.go(group.url(0, "/ui/"))
+        browser.click("#fleet-pause summary")
+        browser.focus("#pause-fleet [name=reason]")
+        browser.press("<i>storm</i>")
+        if action == "pause":
+            browser.click("#pause-fleet option[value='4']")
+        save_screenshot(browser, f"fleet-{action}")
+        browser.click(f"#pause-fleet [value={action}]")
+
+    submit("pause")
+    wait_for("the banner", lambda: "The fleet is paused" in browser.text("#banners"), browser.text)
+    browser.go(group.url(0, "/ui/nodes"))
+    assert "<i>storm</i>" in browser.text("#banners") and "expires on" in browser.text("#banners"), browser.text("#banners")
+    assert "paused with the fleet" in group.navarch("pool", "list")
+    submit("resume")
+    wait_for("the end of the pause", lambda: "Pause the fleet" in browser.text("#fleet-pause"), browser.text)
+    assert "paused" not in browser.text("#banners") and "fleet-resumed" in group.navarch("audit")
+
+
 def ui_survives_leader_loss(browser: Browser, group: Group) -> None:
     """The remaining replicas keep serving the web UI after the leader is killed."""
     node = group.nodes()[3]
@@ -318,6 +339,7 @@ def main() -> None:
         checks = [
             sign_in_requires_valid_token, node_ids_are_escaped, ui_works_with_keyboard_only, ui_updates_live, provider_errors_are_escaped,
             enter_in_a_field_changes_nothing, uncordon_after_fault_needs_confirmation, ui_passes_accessibility_checks,
+            button_pauses_and_resumes_the_fleet,
         ]
         for check in checks:
             check(browser, group)

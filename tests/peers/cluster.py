@@ -32,16 +32,16 @@ NAMESPACE, NODE = "training", "one"
 ADMIN, PROVIDER = "an-admins-token", "a-providers-token"
 
 
-def missing() -> str:
+def missing(needs_docker: bool = True) -> str:
     """Returns the reason why this test cannot run here, or an empty string."""
     if os.geteuid() != 0:
         return "requires root"
     programs = (HOME / "bin/kubelet", HOME / "bin/busybox", HOME / "cni/bridge", ETCD)
     absent = [str(one) for one in programs if not one.exists()]
-    absent += [one for one in ("containerd", "ctr", "runc", "docker", "openssl", "ip") if shutil.which(one) is None]
+    absent += [one for one in ("containerd", "ctr", "runc", "openssl", "ip", *["docker"] * needs_docker) if shutil.which(one) is None]
     if absent:
         return f"missing {', '.join(absent)}; tests/peers/install.sh installs what it can"
-    if subprocess.run(["docker", "info"], capture_output=True, check=False).returncode != 0:
+    if needs_docker and subprocess.run(["docker", "info"], capture_output=True, check=False).returncode != 0:
         return "the Docker daemon is not reachable"
     return ""
 
@@ -54,6 +54,8 @@ def run(*command: str, **options: Any) -> None:
 
 class Cluster:
     """A single-node Kubernetes cluster whose Pods reach this host at GATEWAY."""
+
+    snapshotter = "native"
 
     def __init__(self, programs: Programs) -> None:
         self.programs, self.folder = programs, programs.folder
@@ -107,20 +109,22 @@ class Cluster:
         # The API server generates a CA, and appends the CA certificate to its serving certificate file.
         wait_for("the API server", lambda: is_open(self.port) and self.send("GET", "/readyz", raw=True))
 
-    def node(self) -> None:
+    def node(self, **settings: Any) -> None:
         socket, state = str(self.containerd), self.folder / "containerd"
         config = self.folder / "containerd.toml"
         cri = 'plugins."io.containerd.grpc.v1.cri"'
         config.write_text(f"""version = 2
 root = "{state}/root"
 state = "{state}/state"
+[plugins."io.containerd.internal.v1.opt"]
+path = "{state}/opt"
 [grpc]
 address = "{socket}"
 [{cri}]
 sandbox_image = "docker.io/library/{PAUSE}"
 restrict_oom_score_adj = true
 [{cri}.containerd]
-snapshotter = "native"
+snapshotter = "{self.snapshotter}"
 [{cri}.containerd.runtimes.runc]
 runtime_type = "io.containerd.runc.v2"
 [{cri}.cni]
@@ -137,7 +141,7 @@ conf_dir = "{self.folder}/cni"
             "cgroupsPerQOS": False, "enforceNodeAllocatable": [], "localStorageCapacityIsolation": False,
             "authentication": {"anonymous": {"enabled": True}, "webhook": {"enabled": False}},
             "authorization": {"mode": "AlwaysAllow"}, "address": "127.0.0.1", "port": free_port(), "healthzPort": 0,
-            "evictionHard": {"memory.available": "1Mi"}, "podLogsDir": str(self.folder / "pod-logs"),
+            "evictionHard": {"memory.available": "1Mi"}, "podLogsDir": str(self.folder / "pod-logs"), **settings,
         }))
         self.start("kubelet", "--config", str(kubelet), "--kubeconfig", str(self.admin_file), "--hostname-override", NODE,
                    "--root-dir", str(self.folder / "kubelet"), "--node-ip", GATEWAY)

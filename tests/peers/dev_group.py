@@ -69,5 +69,5 @@ class DevGroup:
 
 def default_fleet(programs: Programs) -> DevGroup:
     group = DevGroup(programs, (ROOT / "deploy/examples/dev.yaml").read_text())
-    group.wait("status", "30 active, 2 cordoned")
+    group.wait("status", "30 of 32 in service (2 spare)")
     return group

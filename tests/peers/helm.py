@@ -1,4 +1,5 @@
-"""Checks the Helm chart: lints it, installs it on a real API server, and runs its command lines. No Pod is started.
+"""Checks the Helm chart: lints it, installs it on a real API server, and runs its command lines. No Pod is started;
+existing_kubernetes.py does that.
 
 Helm is installed from conda-forge on first use. The Prometheus Operator's kinds are defined here without schemas, so the API
 server checks only their metadata.
@@ -29,9 +30,14 @@ CHART = str(ROOT / "deploy/helm/navarch")
 REQUIRED = {"image": {"repository": "navarch", "tag": "dev"}, "tls": {"existingSecret": "tls"}, "tokens": {"existingSecret": "tokens"}}
 AGENT = {"enabled": True, "existingSecret": "agent", "nodeSelector": {"gpu": "true"}, "pool": "training"}
 VOLUMES = {"extraVolumes": [{"name": "more", "emptyDir": {}}], "extraVolumeMounts": [{"name": "more", "mountPath": "/more"}]}
+NEW = {"tls": {"existingSecret": ""}, "tokens": {"existingSecret": ""}}
+BY_LABEL = {"a": {"external": {"node_selector": {"a": "1"}, "replace": "karpenter"}}, "b": {"external": {}, "mode": "cordon"}}
 # Each name is also a namespace.
 VALID: dict[str, Tree] = {
     "minimal": {},
+    "observe": NEW,
+    "cordon": {**NEW, **VOLUMES, "mode": "cordon", "config": {"pools": {"gpus": {"spares": 1}}}},
+    "repair": {"mode": "repair", "tls": {"publicSecret": "public"}, "config": {"pools": BY_LABEL}},
     "single": {
         "replicas": 1, "initialReplicas": 1, "separateNodes": False, "networkPolicy": {"enabled": False},
         "agent": {**AGENT, "runtimeClassName": "", "extraArgs": ["--fake-gpus=2"]},
@@ -61,8 +67,9 @@ VALID: dict[str, Tree] = {
 # A part of the expected message, and the values.
 INVALID: dict[str, Tree] = {
     "set image.repository": {"image": {"tag": ""}},
-    "--hosts navarch-0.navarch-peers.invalid.svc,": {"tls": {"existingSecret": ""}},
-    "set tokens.existingSecret": {"tokens": {"existingSecret": ""}},
+    "/mode": {"mode": "fix"},
+    "config.pools.b.mode is cordon, but mode=observe": {**NEW, "config": {"pools": BY_LABEL}},
+    "set agent.pool to one of a, b": {**NEW, "config": {"pools": {"a": {"external": {}}, "b": {"external": {}}}}},
     "/replicas": {"replicas": 4},
     "replicaCount": {"replicaCount": 3},
     "/storage/size": {"storage": {"size": "large"}},
@@ -71,9 +78,7 @@ INVALID: dict[str, Tree] = {
     "require tls.publicSecret": {"service": {"enabled": True}},
     "remove config.server.require_token": {"config": {"server": {"require_token": False}}},
     "the release's namespace": {"rbac": {"providerNamespaces": ["invalid"]}},
-    "set agent.existingSecret": {"agent": {"enabled": True}},
     "must differ": {"agent": {**AGENT, "existingSecret": "tokens"}},
-    "set agent.nodeSelector": {"agent": {**AGENT, "nodeSelector": {}}},
     "podMonitor.tokenSecret": {"config": {"server": {"metrics": "token"}}, "monitoring": {"podMonitor": {"enabled": True}}},
 }
 
@@ -94,9 +99,9 @@ def install() -> Path | None:
     return prefix / "bin/helm"
 
 
-def run(*command: str, stdin: str = "", env: dict[str, str] | None = None, fails: bool = False) -> str:
+def run(*command: str, stdin: str = "", env: dict[str, str] | None = None, fails: bool = False, limit: float = LIMIT) -> str:
     """Returns a command's output, or its error message if it is expected to fail."""
-    done = subprocess.run(command, input=stdin, env=env, capture_output=True, text=True, timeout=LIMIT, check=False)
+    done = subprocess.run(command, input=stdin, env=env, capture_output=True, text=True, timeout=limit, check=False)
     assert (done.returncode != 0) == fails, f"{' '.join(command)} exited with {done.returncode}:\n{stdin}\n{done.stdout}{done.stderr}"
     return done.stderr if fails else done.stdout
 
@@ -109,13 +114,13 @@ class Helm:
         self.environment = {"HOME": str(folder)}
         self.required.write_text(json.dumps(REQUIRED))
 
-    def run(self, namespace: str, values: Tree, *arguments: str, fails: bool = False) -> str:
+    def run(self, namespace: str, values: Tree, *arguments: str, fails: bool = False, chart: str = CHART) -> str:
         options = ["--namespace", namespace, "--values", str(self.required), "--values", "-"]
-        return run(str(self.program), *arguments, CHART, *options, stdin=json.dumps(values), env=self.environment, fails=fails)
+        return run(str(self.program), *arguments, chart, *options, stdin=json.dumps(values), env=self.environment, fails=fails)
 
-    def render(self, namespace: str, values: Tree) -> Tree:
-        """Returns the last object of each kind."""
-        return {one["kind"]: one for one in yaml.safe_load_all(self.run(namespace, values, "template", "navarch")) if one}
+    def render(self, namespace: str, values: Tree, chart: str = CHART, *flags: str) -> Tree:
+        """Returns the last object of each kind, without hooks."""
+        return {one["kind"]: one for one in yaml.safe_load_all(self.run(namespace, values, "template", "navarch", "--no-hooks", *flags, chart=chart)) if one}
 
 
 def pod(workload: Tree) -> Tree:
@@ -141,6 +146,41 @@ def check_permissions_and_alerts(minimal: Tree, full: Tree) -> None:
     alerts = (ROOT / "deploy/monitoring/alerts.yaml").read_text()
     assert Path(CHART, "files/alerts.yaml").read_text() == alerts, "copy deploy/monitoring/alerts.yaml to deploy/helm/navarch/files"
     assert full["PrometheusRule"]["spec"] == yaml.safe_load(alerts.replace("url: docs/", "url: https://git.example/navarch/docs/"))
+
+
+def check_modes(helm: Helm, rendered: dict[str, Tree]) -> None:
+    for mode, writable in {"observe": "", "cordon": "events nodes nodes/status", "repair": "events nodes nodes/status pods pods/eviction pods/status"}.items():
+        rules, agent = rendered[mode]["ClusterRole"]["rules"], pod(rendered[mode]["DaemonSet"])
+        assert {name for one in rules if set(one["verbs"]) - {"get", "list", "watch"} for name in one["resources"]} == set(writable.split())
+        arguments = " ".join(agent["containers"][0]["args"])
+        assert agent["hostPID"] == ("--diagnostic" in arguments) == (mode == "repair") and "runtimeClassName" not in agent
+        pools = yaml.safe_load(rendered[mode]["ConfigMap"]["data"]["fleet.yaml"])["pools"]
+        assert {name: one["mode"] for name, one in pools.items()} == ({"gpus": mode} if "--pool=gpus" in arguments else {"a": mode, "b": "cordon"})
+    assert rendered["repair"]["ClusterRole"]["rules"] == rendered["full"]["ClusterRole"]["rules"]
+    assert "delete" not in helm.render("repair", {"mode": "repair"})["ClusterRole"]["rules"][0]["verbs"], "only Karpenter needs a Node deleted"
+    assert len({helm.run("observe", NEW, "template", "navarch") for _ in range(2)}) == 1, "Argo CD would see a change at every sync"
+
+
+def check_released_values(helm: Helm, folder: Path) -> None:
+    """Values for 0.3.0 render what they did then, apart from `auto_rejoin`, the quota and the agents' affinity."""
+    commit = (ROOT / "tests/released/0.3.0/commit.txt").read_text().strip()
+    if subprocess.run(["git", "-C", ROOT, "archive", f"--output={folder}/old.tar", f"{commit}:deploy/helm/navarch"], check=False).returncode:
+        print(f"SKIPPED: this clone does not have the commit {commit}; run `git fetch --unshallow`")
+        return
+    shutil.unpack_archive(folder / "old.tar", old := folder / "old")
+    # With --reuse-values, Helm uses the new templates and the old defaults.
+    shutil.copy(old / "values.yaml", reused := shutil.copytree(CHART, folder / "reused"))
+    for name in ("minimal", "single", "full"):
+        before = helm.render(name, VALID[name], str(old), "--set=config.cluster.auto_rejoin=true")
+        for chart in (CHART, str(reused)):
+            assert "helm.sh/hook" not in helm.run(name, VALID[name], "template", "navarch", chart=chart)
+            after = helm.render(name, VALID[name], chart)
+            if "DaemonSet" in after:
+                del pod(after["DaemonSet"])["affinity"]
+            # Other checks compare the alerts and the role with their sources.
+            assert set(after) - {"ResourceQuota"} == set(before)
+            for kind in set(before) - {"PrometheusRule", "ClusterRole"}:
+                assert after[kind] == before[kind], (name, after[kind], before[kind])
 
 
 def check_command_lines(programs: Programs, objects: Tree) -> None:
@@ -190,7 +230,7 @@ def check_installation(programs: Programs, helm: Helm, rendered: dict[str, Tree]
     define_kind(cluster, "PodMonitor")
     define_kind(cluster, "PrometheusRule")
     # Server-side apply rejects unknown fields, so the slower validation in the client is not needed.
-    options = ["--kubeconfig", str(cluster.kubeconfig("admin", ADMIN)), "--server-side=true", "--disable-openapi-validation"]
+    options = ["--kubeconfig", str(cluster.kubeconfig("admin", ADMIN)), "--server-side=true", "--disable-openapi-validation", "--no-hooks"]
     for name, values in VALID.items():
         cluster.send("POST", "/api/v1/namespaces", {"metadata": {"name": name, "labels": {"pod-security.kubernetes.io/enforce": "restricted"}}})
         helm.run(name, values, "install", "navarch", *options)
@@ -199,6 +239,10 @@ def check_installation(programs: Programs, helm: Helm, rendered: dict[str, Tree]
         volumes = [*spec["volumes"], {"name": "data", "persistentVolumeClaim": {"claimName": "data"}}]
         replica = {"metadata": {"name": "navarch-0"}, "spec": {**spec, "volumes": volumes}}
         assert cluster.send("POST", f"/api/v1/namespaces/{name}/pods?dryRun=All&fieldValidation=Strict", replica)
+        for job in yaml.safe_load_all(helm.run(name, values, "template", "navarch")):
+            if job and job["kind"] == "Job":
+                hook = {"metadata": {"name": "hook"}, "spec": pod(job) | {"serviceAccountName": "navarch"}}
+                assert cluster.send("POST", f"/api/v1/namespaces/{name}/pods?dryRun=All&fieldValidation=Strict", hook)
     assert "replica add navarch-4" in helm.run("minimal", {"replicas": 5}, "upgrade", "navarch", *options)
     assert "misspelled" in helm.run("minimal", {"resources": {"misspelled": 1}}, "upgrade", "navarch", *options, fails=True)
 
@@ -209,6 +253,8 @@ def check(programs: Programs, helm: Helm) -> None:
         helm.run(name, values, "lint", "--strict")
         check_configuration(rendered[name])
     check_permissions_and_alerts(rendered["minimal"], rendered["full"])
+    check_modes(helm, rendered)
+    check_released_values(helm, programs.folder)
     templates = [one["StatefulSet"]["spec"]["template"] for one in (rendered["minimal"], helm.render("minimal", {"replicas": 5}))]
     assert templates[0] == templates[1], "adding replicas restarts the others"
     print(f"helm: {len(VALID)} sets of values pass the linter and render valid configurations", flush=True)

@@ -61,20 +61,20 @@ def pool_operators_change_only_their_pools_even_at_the_same_time(group: DevGroup
     assert "training" not in group.page("/ui/nodes", token=tokens["batch"])
 
 
-def drained_pool_is_one_problem_and_a_review_changes_nothing(group: DevGroup) -> None:
+def drained_pool_is_one_entry_and_a_review_changes_nothing(group: DevGroup) -> None:
     review = group.page("/ui/nodes?pool=serving", "action=drain&do=matching")
     nodes = "".join(f"&node={one}" for one in re.findall('name="node" value="([^"]*)"', review))
     assert "Drain: 10 nodes" in review and not group.expect("list --status draining -o name")
     assert "not allowed" in group.page("/ui/nodes", f"action=drain&do=confirm&reason=x{nodes}", group.token("viewer --role viewer"))
     group.page("/ui/nodes", f"action=drain&do=confirm&reason=x{nodes}")
-    wait_for("one entry", lambda: re.search("One problem.*10 nodes.*are drained.*This costs", group.page("/ui/")), lambda: group.page("/ui/"))
+    wait_for("one entry", lambda: re.search("10 nodes are out of service.*are drained.*they cost", group.page("/ui/")), lambda: group.page("/ui/"))
     group.page("/ui/nodes", f"action=uncordon&do=confirm&reason=x{nodes}")
-    group.wait("status", "30 active")
+    group.wait("status", "30 of 32 in service")
 
 
 def output_matches_the_state(group: DevGroup) -> None:
     assert "retention" not in group.expect("status") and "retention" in group.expect("status -o wide")
-    assert "need attention" not in group.expect("status"), "spares are no problem"
+    assert "Out of service" not in group.expect("status"), "spares are no problem"
     group.expect("top --once", "18 of 18")
     assert "/ui/" in group.page("/")
     assert json.loads(group.expect("status -o json"))["cluster_id"][:8] in group.page("/ui/")
@@ -127,7 +127,7 @@ def injected_faults_end_as_the_quick_start_says(group: DevGroup) -> None:
     assert "/ui/node?id=" not in group.page("/ui/nodes?q=spare&state=active")
     rack = group.expect("dev inject dark-rack -o name").split()
     group.wait("breaker list", "spine-1/rack")
-    group.wait("list --pool training", "active (silent)")
+    group.wait("list --pool training", "silent")
     assert "nothing is wrong" not in group.expect(f"explain node {rack[0]}")
     assert sorted(group.expect("dev inject power-on -o name").split()) == sorted(rack)
     killed = group.expect("dev inject kill-leader -o name")
@@ -153,7 +153,7 @@ def main() -> None:
         group = default_fleet(programs)
         for check in (
             configuration_applies_unchanged_and_rolls_back, pool_operators_change_only_their_pools_even_at_the_same_time,
-            drained_pool_is_one_problem_and_a_review_changes_nothing, output_matches_the_state,
+            drained_pool_is_one_entry_and_a_review_changes_nothing, output_matches_the_state,
             context_file_names_a_token_file_and_may_not_be_silently_empty, top_quits_on_q_and_restores_the_terminal,
             injected_faults_end_as_the_quick_start_says,
         ):

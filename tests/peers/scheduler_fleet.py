@@ -82,8 +82,8 @@ class Scheduler(Protocol):
 
 
 def block(page: str, language: str) -> str:
-    """Returns the first code block in this language from a page under docs/."""
-    found = re.search(rf"```{language}\n(.*?)```", (ROOT / "docs" / page).read_text(), re.DOTALL)
+    """Returns the first code block in this language from the section "Scale a pool" of a page under docs/."""
+    found = re.search(rf"## Scale a pool.*?```{language}\n(.*?)```", (ROOT / "docs" / page).read_text(), re.DOTALL)
     assert found, f"docs/{page} has no block of {language}"
     return found[1]
 

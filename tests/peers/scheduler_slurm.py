@@ -74,14 +74,18 @@ class Slurm:
     def command(self, *arguments: str) -> str:
         return subprocess.check_output([SCRIPT, "run", str(self.folder), *arguments], text=True)
 
-    def join(self, machine: str, cordoned: bool) -> None:
-        number = len(self.daemons) + 2
+    def connect(self, number: int) -> str:
+        """Creates the network namespace of the machine with this host number, and returns its name."""
         space = f"machine{number}"
         run("ip", "netns", "add", space)
         run("ip", "link", "add", space, "master", BRIDGE, "up", "type", "veth", "peer", "name", "eth0", "netns", space)
         run("ip", "-n", space, "address", "add", f"{NETWORK}.{number}/24", "dev", "eth0")
         for link in ("lo", "eth0"):
             run("ip", "-n", space, "link", "set", link, "up")
+        return space
+
+    def join(self, machine: str, cordoned: bool) -> None:
+        space = self.connect(len(self.daemons) + 2)
         command = [SCRIPT, "machine", str(self.folder), f"gpu-{machine}", machine, space]
         state = 'State=DRAIN Reason="navarch: joining"' if cordoned else ""
         self.daemons[machine] = self.programs.start(f"slurmd-{machine}", command, SLURM_SH_NODE=f"{self.node_settings} {state}".strip())

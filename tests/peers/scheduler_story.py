@@ -191,7 +191,8 @@ class Story:
         self.finish(job)
         self.wait("the removal of the broken node", lambda: broken not in self.scheduler.drains())
         self.wait("a job on the replacement", lambda: len(self.unfinished()) == self.size)
-        self.wait("the replacement's agent", lambda: len(self.group.nodes("active")) == self.size - 1)
+        # One node is draining, and an administrator has cordoned another in the scheduler.
+        self.wait("the replacement's agent", lambda: len(self.group.nodes("active")) == self.size - 2)
         self.log(f"XID 79, leader killed, machine replaced after {job}")
 
     def empty_the_queue(self, busy: str) -> None:

@@ -49,7 +49,7 @@ def check_configurations(group: DevGroup) -> None:
 
 
 def check_api(group: DevGroup, examples: str) -> None:
-    group.wait("status", "2 active")
+    group.wait("status", "2 of 2 in service")
     node = group.expect("list -o name").split()[0]
     subprocess.run([sys.executable, ROOT / "deploy/examples/cordon.py", node, "from Python"], env=group.environment(TOKEN), check=True)
     assert group.expect("list --status cordoned -o name") == node

@@ -20,7 +20,7 @@ def save_all(group: DevGroup, browser: Browser, node: str, folder: pathlib.Path)
 
     folder.mkdir(parents=True, exist_ok=True)
     group.expect("rollout start --pool batch --action reboot --yes")
-    for path in (f"node?id={node}", "", "operations", "pool?name=training", "journal", "replicas", "config", "sign-in", "nodes"):
+    for path in (f"node?id={node}", "", "operations", "incidents", "reliability", "pool?name=training", "journal", "replicas", "config", "sign-in", "nodes"):
         browser.go(f"{group.url}/ui/{path}")
         save(path.partition("?")[0] or "fleet")
     browser.go(f"{group.url}/ui/nodes?pool=serving")

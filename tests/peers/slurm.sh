@@ -148,8 +148,8 @@ machine)
     # slurmctld connects back to the source address of the node's first request.
     control=$(sed -n 's/^SlurmctldHost=control(\(.*\))/\1/p' "$folder/slurm.conf")
     address=$(ip -4 route get "$control" | sed -n 's/.* src \([0-9.]*\).*/\1/p')
-    # A node that has its own line in slurm.conf is not dynamic.
-    if grep -qF "NodeName=$3 " "$folder/slurm.conf"; then isolated "$3" "$address" slurmd -D -N "$3" --instance-id="$4"; fi
+    # A node that has its own line in slurm.conf is not dynamic. SLURM_SH_OPTIONS is one more option for its slurmd.
+    if grep -qF "NodeName=$3 " "$folder/slurm.conf"; then isolated "$3" "$address" slurmd -D -N "$3" --instance-id="$4" ${SLURM_SH_OPTIONS:+"$SLURM_SH_OPTIONS"}; fi
     isolated "$3" "$address" slurmd -D -Z -N "$3" --instance-id="$4" \
         --conf "CPUs=8 RealMemory=1000 Gres=gpu:h100:8 Feature=training${SLURM_SH_NODE:+ $SLURM_SH_NODE}"
     ;;

@@ -4,17 +4,23 @@ image:
   pullPolicy: IfNotPresent
   pullSecrets: []            # names of Secrets
 
+# What Navarch may do to this cluster's nodes: observe, cordon or repair. The default is observe, unless you set both
+# tls.existingSecret and tokens.existingSecret; see "Without a mode" in README.md.
+mode: ""
+
 replicas: 3
 # The number of replicas that form the group. Set it to `replicas` at installation, and do not change it afterward.
 initialReplicas: 3
 
+# The chart creates each Secret whose existingSecret is empty.
 tls:
-  existingSecret: ""         # required: the files of `navarch tls init`, without ca-key.pem
+  existingSecret: ""         # the files of `navarch tls init`, without ca-key.pem
   publicSecret: ""           # tls.crt, tls.key and ca.crt for the public port; default each replica's own certificate
 tokens:
-  existingSecret: ""         # required: NAVARCH_AUTH_TOKEN; all other keys also become environment variables
+  existingSecret: ""         # NAVARCH_AUTH_TOKEN and NAVARCH_AGENT_TOKEN; all other keys also become environment variables
 
 # Merged into each replica's file (docs/configuration.md). It is stored in a ConfigMap, so it must contain no secrets.
+# With a mode, every upgrade applies it to the fleet.
 config: {}
 # One HOST:PORT per replica, for launched machines outside the cluster. Requires tls.publicSecret.
 advertiseAddresses: []
@@ -39,27 +45,28 @@ separateNodes: true          # false lets replicas share a node, whose failure c
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
+resourceQuota: true          # creates the quota that GKE requires for the system priority classes
 podAnnotations: {}
 serviceAccountAnnotations: {}
 extraVolumes: []
 extraVolumeMounts: []
 
 rbac:
-  scheduler: false           # lets the replicas taint, drain and delete this cluster's nodes
+  scheduler: false           # lets the replicas taint, drain and delete this cluster's nodes, whatever the mode
   providerNamespaces: []     # existing namespaces in which the `kubernetes` provider may create Pods
 
 agent:
-  enabled: false
-  existingSecret: ""         # required: NAVARCH_AGENT_TOKEN and ca.pem, the CA of the public port
+  enabled: auto              # true with a mode
+  existingSecret: ""         # NAVARCH_AGENT_TOKEN and ca.pem, the CA of the public port
   image: ""                  # default the replicas' image
-  pool: ""
+  pool: ""                   # with a mode, default the only external pool or `gpus`; none if a pool has a node_selector
   extraArgs: []              # such as --expected-gpus=8
-  runtimeClassName: nvidia   # mounts NVML; set "" if NVIDIA's runtime is the default
+  runtimeClassName: auto     # none with a mode, and otherwise `nvidia`, which mounts NVML
   # Paths on the host.
   stateDir: /var/lib/navarch-agent
   kernelLog: /dev/kmsg
   sysDir: /sys
-  nodeSelector: {}           # required: labels of the GPU nodes
+  nodeSelector: {}           # default the GPU labels of the GPU Operator, GKE, AKS and Karpenter on AWS
   # The agent must also run on nodes that Navarch has tainted.
   tolerations:
     - {operator: Exists}

@@ -45,6 +45,7 @@ impl GpuSource for FakeGpus {
 
     fn describe(&self) -> Result<Vec<GpuInfo>, GpuError> {
         let count = self.utilization.lock().unwrap_or_else(PoisonError::into_inner).len();
+        let digest = blake3::hash(self.node_id.as_bytes()).to_hex();
         let gpus = (0..count).map(|index| GpuInfo {
             index: i32::try_from(index).unwrap_or(i32::MAX),
             uuid: format!("GPU-fake-{}-{index}", self.node_id),
@@ -53,6 +54,9 @@ impl GpuSource for FakeGpus {
             memory_total: MEMORY,
             driver_version: "550.54.15".to_owned(),
             cuda_version: "12.4".to_owned(),
+            serial_number: format!("FAKE-{}-{index}", &digest[..10]),
+            board_part_number: "FAKE-H100".to_owned(),
+            inforom_version: "FAKE.0001".to_owned(),
         });
         Ok(gpus.collect())
     }

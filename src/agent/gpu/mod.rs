@@ -5,6 +5,7 @@
 //! | [`GpuSource`] (`source`) | The agent's interface to GPUs |
 //! | [`NvmlGpus`] | Real GPUs through NVML: XID events, memory errors and temperatures |
 //! | `nvml_library` | Loads NVML, closes it during GPU resets, and reloads it after a failure |
+//! | `driver_files`, `host_root`, `reset` | Finds the host's driver and GPUs, and resets them |
 //! | `nvml_readings` | Metrics and processes of one GPU, each of which may be unknown |
 //! | [`GpuEvents`] (`events`), [`GpuReading`] | Buffered events, error counters and temperatures |
 //! | [`GpuLinks`] (`links`) | NVLinks, the fabric state and throttling |
@@ -16,8 +17,10 @@
 //! | `probe` | Queries a source on a dedicated thread, because the driver may hang |
 
 mod counters;
+mod driver_files;
 mod events;
 mod fake;
+mod host_root;
 mod links;
 mod none;
 mod nvml;
@@ -26,9 +29,10 @@ mod nvml_readings;
 mod pci;
 mod probe;
 mod repair_state;
+mod reset;
 mod source;
 
-use std::sync::Arc;
+use std::{path::PathBuf, sync::Arc};
 
 use navarch_host::{Clock, Spawner};
 
@@ -43,12 +47,24 @@ pub use nvml::NvmlGpus;
 use nvml_library::NvmlLibrary;
 pub(super) use pci::{GpuMap, PciAddress};
 pub(super) use probe::GpuProbe;
+#[doc(hidden)]
+pub use reset::reset;
 pub use source::{DriverFault, DriverFaultKind, GpuError, GpuSource, XidWatch};
 
 /// Returns the GPUs that NVML finds on this machine. While NVML is absent or does not start, the
 /// source reports why and keeps trying.
 pub fn detect(clock: &Clock, spawner: &dyn Spawner) -> Arc<dyn GpuSource> {
-    Arc::new(NvmlGpus::watch(NvmlLibrary::load(), clock.clone(), spawner))
+    detect_in(None, clock, spawner)
+}
+
+/// Like [`detect`], for a container that has the host's root directory at `root`.
+#[doc(hidden)]
+pub fn detect_in(
+    root: Option<PathBuf>,
+    clock: &Clock,
+    spawner: &dyn Spawner,
+) -> Arc<dyn GpuSource> {
+    Arc::new(NvmlGpus::watch(NvmlLibrary::load(root), clock.clone(), spawner))
 }
 
 #[cfg(test)]

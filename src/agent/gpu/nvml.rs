@@ -7,7 +7,7 @@ use std::{
 };
 
 use super::{
-    DriverFault, DriverFaultKind, GpuError, GpuEvents, GpuReading, GpuSource, XidWatch,
+    DriverFault, DriverFaultKind, GpuError, GpuEvents, GpuReading, GpuSource, XidWatch, host_root,
     links::{self, GpuLinks},
     nvml_library::NvmlLibrary,
     nvml_readings::{self, bytes},
@@ -60,7 +60,7 @@ impl NvmlGpus {
     /// # Errors
     /// Fails if the library is missing or the driver is not running.
     pub fn open(clock: Clock, spawner: &dyn Spawner) -> Result<Self, GpuError> {
-        let library = NvmlLibrary::load();
+        let library = NvmlLibrary::load(None);
         library.get()?;
         Ok(Self::watch(library, clock, spawner))
     }
@@ -114,7 +114,15 @@ fn describe_one(nvml: &Nvml, index: u32, driver: &str, cuda: &str) -> Result<Gpu
         memory_total: device.memory_info().map_or(0, |memory| bytes(memory.total)),
         driver_version: driver.to_owned(),
         cuda_version: cuda.to_owned(),
+        serial_number: identifier(device.serial()),
+        board_part_number: identifier(device.board_part_number()),
+        inforom_version: identifier(device.info_rom_image_version()),
     })
+}
+
+/// Returns an identifier from a board's InfoROM, or an empty text if the board does not provide it.
+fn identifier(answer: Result<String, NvmlError>) -> String {
+    answer.ok().filter(|text| text != "N/A").unwrap_or_default()
 }
 
 impl GpuSource for NvmlGpus {
@@ -156,11 +164,22 @@ impl GpuSource for NvmlGpus {
     }
 
     fn processes(&self) -> Result<u32, GpuError> {
+        if !self.sees_processes() {
+            return Err(GpuError("the agent does not share the host's PID namespace".to_owned()));
+        }
         Ok(self.of_each("list the processes of", nvml_readings::processes)?.into_iter().sum())
     }
 
+    fn restarting_for(&self) -> Option<Duration> {
+        self.watch.library.stopped_at().map(|at| self.watch.clock.now().since(at))
+    }
+
+    fn installed(&self) -> usize {
+        self.watch.library.root.as_deref().map_or(0, host_root::installed_gpus)
+    }
+
     fn sees_processes(&self) -> bool {
-        true
+        !self.watch.library.root.as_deref().is_some_and(host_root::hides_processes)
     }
 
     fn list_processes(&self) -> Vec<navarch_proto::api::GpuProcess> {
@@ -257,6 +276,7 @@ fn watch_gpus(nvml: &Arc<Nvml>, shared: &Weak<Watch>) {
         let Some(watch) = shared.upgrade().filter(|watch| watch.library.is_current(nvml)) else {
             return;
         };
+        watch.library.close_if_changing(watch.clock.now());
         match waited {
             Ok(data) => {
                 let event = health_event(&data, watch.clock.wall_ms());

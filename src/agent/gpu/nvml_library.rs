@@ -1,19 +1,22 @@
 use std::{
+    path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc::sync_channel},
     time::Duration,
 };
 
+use navarch_host::Instant;
 use nvml_wrapper::{Nvml, error::NvmlError};
 
-use super::{DriverFault, DriverFaultKind, GpuError};
+use super::{DriverFault, DriverFaultKind, GpuError, driver_files::DriverFiles};
 
 /// Interval and number of polls while waiting for other threads to drop their NVML handles.
 const RELEASE_POLL: (Duration, u32) = (Duration::from_millis(50), 80);
 
 /// A releasable handle to NVML, which is loaded at run time. NVML keeps the GPUs open, and an open
 /// GPU cannot be reset (nvidia-smi(1), `--gpu-reset`), so the handle must be released for a reset.
-#[derive(Default)]
 pub(super) struct NvmlLibrary {
+    /// The host's root directory, if the agent runs in a container.
+    pub(super) root: Option<PathBuf>,
     /// This mutex is never held during a driver call, because the driver may hang.
     state: Mutex<State>,
 }
@@ -21,6 +24,10 @@ pub(super) struct NvmlLibrary {
 #[derive(Default)]
 struct State {
     nvml: Option<Arc<Nvml>>,
+    /// The driver that was installed when NVML was loaded.
+    files: Option<DriverFiles>,
+    /// When the GPU Operator stopped the driver, if it has not run since.
+    stopped_at: Option<Instant>,
     is_released: bool,
     /// Why the last attempt to load NVML failed, or why the driver has stopped since then.
     fault: Option<DriverFault>,
@@ -28,8 +35,8 @@ struct State {
 
 impl NvmlLibrary {
     /// Makes the first attempt to load NVML. [`Self::fault`] reports a failure.
-    pub(super) fn load() -> Self {
-        let library = Self::default();
+    pub(super) fn load(root: Option<PathBuf>) -> Self {
+        let library = Self { root, state: Mutex::default() };
         library.retry();
         library
     }
@@ -54,17 +61,18 @@ impl NvmlLibrary {
         if !is_wanted(&self.lock()) {
             return;
         }
-        let loaded = init();
+        let loaded = init(self.root.as_deref().unwrap_or(Path::new("/")));
         let mut state = self.lock();
         if !is_wanted(&state) {
             return;
         }
         match loaded {
-            Ok(nvml) => {
+            Ok((nvml, files)) => {
                 if state.fault.take().is_some() {
                     tracing::info!("the GPU driver has become available");
                 }
                 state.nvml = Some(Arc::new(nvml));
+                (state.files, state.stopped_at) = (files, None);
             }
             Err(fault) => state.set_fault(fault),
         }
@@ -82,13 +90,30 @@ impl NvmlLibrary {
             error,
             NvmlError::DriverNotLoaded | NvmlError::LibRmVersionMismatch | NvmlError::Uninitialized
         ) {
-            let mut state = self.lock();
-            let closed = state.nvml.take();
-            state.set_fault(fault_of(error));
-            drop(state);
-            drop(closed);
+            self.close(fault_of(error));
         }
         GpuError(format!("NVML could not {what}: {error}"))
+    }
+
+    /// Closes NVML if the GPU Operator is about to unload the driver.
+    pub(super) fn close_if_changing(&self, now: Instant) {
+        let files = self.lock().files.clone();
+        if files.is_some_and(|files| files.is_changing()) {
+            self.lock().stopped_at = Some(now);
+            self.close(changing());
+        }
+    }
+
+    pub(super) fn stopped_at(&self) -> Option<Instant> {
+        self.lock().stopped_at
+    }
+
+    fn close(&self, fault: DriverFault) {
+        let mut state = self.lock();
+        let closed = state.nvml.take();
+        state.set_fault(fault);
+        drop(state);
+        drop(closed);
     }
 
     /// Returns whether `nvml` is still the current handle. The caller must drop a stale handle.
@@ -139,7 +164,16 @@ impl State {
     }
 }
 
-fn init() -> Result<Nvml, DriverFault> {
+fn changing() -> DriverFault {
+    let reason = "the GPU Operator's driver container is not ready".to_owned();
+    DriverFault { kind: DriverFaultKind::NotRunning, reason }
+}
+
+fn init(root: &Path) -> Result<(Nvml, Option<DriverFiles>), DriverFault> {
+    let files = DriverFiles::find(root);
+    if files.as_ref().is_some_and(DriverFiles::is_changing) {
+        return Err(changing());
+    }
     let loaded = match Nvml::init() {
         // The unversioned library name comes with development packages, so production machines may
         // lack it.
@@ -149,12 +183,18 @@ fn init() -> Result<Nvml, DriverFault> {
         },
         loaded => loaded,
     };
+    let loaded = match (loaded, &files) {
+        (Err(NvmlError::LibloadingError(_)), Some(files)) => {
+            Nvml::builder().lib_path(files.library.as_os_str()).init()
+        }
+        (loaded, _) => loaded,
+    };
     let nvml = loaded.map_err(|error| fault_of(&error))?;
     if matches!(nvml.device_count(), Ok(0)) {
         let reason = "NVML starts, but finds no GPU".to_owned();
         return Err(DriverFault { kind: DriverFaultKind::NotRunning, reason });
     }
-    Ok(nvml)
+    Ok((nvml, files))
 }
 
 fn fault_of(error: &NvmlError) -> DriverFault {

@@ -1,3 +1,5 @@
+use std::time::Duration;
+
 use navarch_proto::api::{GpuInfo, GpuMetrics, GpuProcess};
 use thiserror::Error;
 
@@ -33,6 +35,16 @@ pub trait GpuSource: Send + Sync + 'static {
     /// Returns why the driver is not running, or `None` if it is running. This method never blocks.
     fn driver_fault(&self) -> Option<DriverFault> {
         None
+    }
+
+    /// Returns how long ago the driver was stopped on purpose, if it has not run since.
+    fn restarting_for(&self) -> Option<Duration> {
+        None
+    }
+
+    /// Returns how many GPUs the machine is known to have, whether or not the driver lists them.
+    fn installed(&self) -> usize {
+        0
     }
 
     /// Returns the number of processes that use the GPUs.

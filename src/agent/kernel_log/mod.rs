@@ -6,6 +6,7 @@
 //! | [`KernelLog`] (`follow`) | The thread that follows the log and adds XIDs to the outbox |
 //! | `reader` | Reads `/dev/kmsg` or a log file from a saved position |
 //! | [`LogTail`] (`tail`) | Hands new lines to the checks of the machine |
+//! | `recent` | Reads the latest lines about the hardware, as evidence |
 //! | `line` | Parses one log record |
 //! | `fault` | Recognizes and deduplicates fault messages |
 //! | `burst`, `stamp` | Groups the lines of one fault by their timestamps |
@@ -18,9 +19,11 @@ mod fault;
 mod follow;
 mod line;
 mod reader;
+mod recent;
 mod stamp;
 mod tail;
 mod xid;
 
 pub(super) use follow::{KernelLog, LogOptions, LogWatch};
+pub(super) use recent::hardware_lines;
 pub(super) use tail::LogTail;

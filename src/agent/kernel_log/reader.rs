@@ -94,6 +94,13 @@ impl Reader {
         Ok(reader)
     }
 
+    /// Opens the kernel's buffer at its oldest record, or a log file `bytes` before its end.
+    pub(super) fn open_recent(path: &Path, proc_dir: &Path, bytes: u64) -> io::Result<Self> {
+        let metadata = fs::metadata(path)?;
+        let start = Position { log: log_of(&metadata), next: metadata.len().saturating_sub(bytes) };
+        Self::open(path, proc_dir, Some(&start))
+    }
+
     /// Returns the position of the first unread record.
     pub(super) fn position(&self) -> &Position {
         &self.position

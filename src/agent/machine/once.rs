@@ -84,7 +84,8 @@ pub async fn check_once(
 
 async fn check_gpus(probe: &GpuProbe, expected: Option<usize>) -> Option<HealthCheckResult> {
     const CHECK: &str = "nvml";
-    let (fault, expected) = (probe.source().driver_fault(), expected.unwrap_or(0));
+    let (fault, expected) =
+        (probe.source().driver_fault(), expected.unwrap_or_else(|| probe.source().installed()));
     let failed = |message: &str| Some(problem((CHECK, ""), message, Action::Reboot, false));
     let unknown = |message: &str| Some(result(CHECK, "", HealthStatus::Unknown, message));
     match (fault, probe.sample().await) {

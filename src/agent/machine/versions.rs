@@ -6,6 +6,8 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use navarch_fleet::version_matches;
+
 use super::{
     cards::Card,
     scan::{Scan, State},
@@ -50,7 +52,7 @@ pub(super) fn check(
         };
         let (state, message) = if values.is_empty() {
             (State::Unknown, format!("the {name} version is unknown"))
-        } else if values.iter().all(|value| matches(pattern, value)) {
+        } else if values.iter().all(|value| version_matches(pattern, value)) {
             (State::Good, format!("the {name} version is {actual}"))
         } else {
             (State::Bad, format!("the {name} version is {actual}, but {pattern} is expected"))
@@ -59,41 +61,5 @@ pub(super) fn check(
     }
     if let Some(domain) = gpus.iter().find_map(GpuLinks::domain) {
         facts.insert("nvlink_domain".to_owned(), domain);
-    }
-}
-
-/// Returns whether `text` fits one of the comma-separated patterns, in which `*` is any text.
-fn matches(patterns: &str, text: &str) -> bool {
-    patterns.split(',').map(str::trim).any(|pattern| {
-        let Some((head, tail)) = pattern.split_once('*') else { return pattern == text };
-        let (middle, last) = tail.rsplit_once('*').unwrap_or(("", tail));
-        let inner = text.strip_prefix(head).and_then(|rest| rest.strip_suffix(last));
-        let after = |rest: &'_ str, part: &str| rest.find(part).map(|at| at + part.len());
-        inner.is_some_and(|inner| {
-            middle
-                .split('*')
-                .try_fold(0, |at, part| Some(at + after(&inner[at..], part)?))
-                .is_some()
-        })
-    })
-}
-
-#[cfg(test)]
-mod tests {
-    use super::matches;
-
-    #[test]
-    fn version_pattern_supports_wildcards_and_comma_separated_alternatives() {
-        for (pattern, expected) in [
-            ("580.*", true),
-            ("580.65.06", true),
-            ("580", false),
-            ("58.*", false),
-            ("*.65.*", true),
-            ("5*06*06", false),
-            ("570.*, 580.*", true),
-        ] {
-            assert_eq!(matches(pattern, "580.65.06"), expected, "{pattern}");
-        }
     }
 }

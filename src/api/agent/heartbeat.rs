@@ -1,7 +1,7 @@
 use navarch_fleet::{FleetState, LogTime, Node};
 use navarch_host::planted::{self, Bug};
 use navarch_proto::{
-    api::{GpuProcesses, HeartbeatRequest, HeartbeatResponse, NodeMetrics},
+    api::{GpuProcesses, HeartbeatRequest, HeartbeatResponse},
     fleet::{ClearLost, proposal::Kind},
     timestamp::to_unix_ms,
 };
@@ -29,19 +29,7 @@ pub(crate) async fn heartbeat(
     require_node_id(&request.node_id)?;
     let view = call.api.store.view();
     let Some(node) = view.fleet.node(&request.node_id) else {
-        // Current agents register again when they receive the "unknown node" error. Older agents
-        // never do, so after a snapshot restore their ids are recorded and shown in `navarch
-        // status`.
-        if view.fleet.adoption().is_some() {
-            call.api.liveness.record_unregistered(&request.node_id);
-        }
-        let rate = view.fleet.settings().max_registrations_per_second;
-        let wait = call.api.dispatch.registration_limiter.turn(
-            &request.node_id,
-            call.api.clock().now(),
-            rate,
-        );
-        return Err(register_after(&request.node_id, wait));
+        return Err(unknown_node(&call, &view.fleet, &request.node_id));
     };
     let now_ms = match &request.timestamp {
         Some(own) if planted::is(Bug::NodeClockExpiry) => to_unix_ms(own),
@@ -49,7 +37,10 @@ pub(crate) async fn heartbeat(
     };
     let hint_ms = interval_hint_ms(view.fleet.settings(), view.fleet.node_count());
     let (knows_one, metrics) = (call.context.knows_one_replica, request.metrics.as_ref());
-    call.api.liveness.record_heartbeat_from(node.number, knows_one, now_ms, metrics, hint_ms);
+    let registration = require_complete_registration(&call, &view.fleet, node, &request);
+    let previous_ms = || call.api.liveness.of(node.number).told_interval_ms;
+    let next_ms = assigned_interval_ms(hint_ms, registration.is_err(), previous_ms);
+    call.api.liveness.record_heartbeat_from(node.number, knows_one, now_ms, metrics, next_ms);
     let is_asked = request.gpu_processes.is_some() && view.fleet.asks_agent(node);
     if let Some(processes) = request.gpu_processes.take() {
         let at = LogTime::from_ms(now_ms);
@@ -64,7 +55,7 @@ pub(crate) async fn heartbeat(
         let rule = super::machine_checks::clock_rule(&view.fleet, node);
         call.api.clock_skews.note(&request.node_id, times, rule);
     }
-    require_complete_registration(&call, &view.fleet, node, metrics)?;
+    registration?;
     let mut index = view.index;
     if node.is_lost() {
         let author = agent_author(&request.node_id);
@@ -83,8 +74,26 @@ pub(crate) async fn heartbeat(
         reconnect: is_balanced && call.api.rebalancer.note(call.context.forwarded_by),
         has_commands: call.context.address_count > 0
             && view.fleet.commands_for_agent(node.id.as_str()).next().is_some(),
+        wanted_evidence: view.fleet.wanted_evidence(node, call.now()),
     };
     Ok(Answer { message, index })
+}
+
+/// Returns the error on which current agents register again. Older agents never do, so after a
+/// snapshot restore their IDs are recorded and shown in `navarch status`.
+fn unknown_node(call: &Call, fleet: &FleetState, id: &str) -> Status {
+    if fleet.adoption().is_some() {
+        call.api.liveness.record_unregistered(id);
+    }
+    let rate = fleet.settings().max_registrations_per_second;
+    let wait = call.api.dispatch.registration_limiter.turn(id, call.api.clock().now(), rate);
+    register_after(id, wait)
+}
+
+/// Returns the longest interval that the agent may use after this heartbeat. A refusal carries no
+/// interval, so the agent keeps its previous one.
+fn assigned_interval_ms(hint_ms: u32, is_refused: bool, previous_ms: impl Fn() -> u32) -> u32 {
+    if is_refused { hint_ms.max(previous_ms()) } else { hint_ms }
 }
 
 fn bounded(mut report: GpuProcesses) -> GpuProcesses {
@@ -103,25 +112,42 @@ fn report_interval_ms(fleet: &FleetState) -> u32 {
     u32::try_from(stretched.max(REPORT_INTERVAL_MS)).unwrap_or(u32::MAX)
 }
 
-/// Fails with `not_found` if the agent must register again to supply what feature level 0 could not
-/// store. Go daemons and agents of 0.1.0 have nothing to supply, and report no address count.
+/// Fails with `not_found` if the agent must register again to supply what a lower feature level
+/// omitted. Go daemons and agents of 0.1.0 have nothing to supply, and report no address count.
 fn require_complete_registration(
     call: &Call,
     fleet: &FleetState,
     node: &Node,
-    metrics: Option<&NodeMetrics>,
+    request: &HeartbeatRequest,
 ) -> Result<(), Status> {
     if call.context.address_count == 0 {
         return Ok(());
     }
     let (incomplete, now_ms) =
         (&call.api.dispatch.incomplete_registrations, call.api.store.log_time_ms());
-    let Some(delay) = incomplete.request(fleet, node, metrics, now_ms) else { return Ok(()) };
+    let metrics = request.metrics.as_ref();
+    let mut delay = incomplete.request(fleet, node, metrics, now_ms);
+    if delay.is_none() && request.has_unstored_gpu_identity {
+        delay = incomplete.request_gpu_identity(fleet, node, metrics, now_ms);
+    }
+    let Some(delay) = delay else { return Ok(()) };
     let message = format!(
-        "node {} registered before the replica group could store its boot ID and secret; register \
+        "node {} registered before the replica group could store all of its details; register \
          it again",
         node.id
     );
     let details = ErrorDetails::with_retry_info(Some(delay));
     Err(Status::with_error_details(Code::NotFound, message, details))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn refused_heartbeat_does_not_shorten_the_assigned_interval() {
+        assert_eq!(assigned_interval_ms(2_000, true, || 30_000), 30_000);
+        assert_eq!(assigned_interval_ms(2_000, true, || 0), 2_000);
+        assert_eq!(assigned_interval_ms(2_000, false, || 30_000), 2_000);
+    }
 }

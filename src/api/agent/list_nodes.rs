@@ -1,4 +1,6 @@
-use navarch_fleet::{FleetState, Node};
+use std::collections::BTreeSet;
+
+use navarch_fleet::{FleetState, Node, NodeState};
 use navarch_proto::api::{ListNodesRequest, ListNodesResponse, NodeStatus};
 use tonic::Status;
 
@@ -14,11 +16,17 @@ pub(crate) async fn list_nodes(
     request: ListNodesRequest,
 ) -> Result<Answer<ListNodesResponse>, Status> {
     let status = known_enum::<NodeStatus>("status", request.status)?;
+    let states =
+        request.states.iter().map(|name| state(name)).collect::<Result<BTreeSet<_>, _>>()?;
     let view = call.view().await?;
+    let now = call.api.watched_until(&view.fleet);
+    let has_state = |node: &Node| {
+        states.is_empty() || states.contains(&call.api.liveness.node_state(&view.fleet, node, now))
+    };
     let matching = view
         .fleet
         .nodes_after(&request.page_token)
-        .filter(|node| matches(&view.fleet, node, &request, status));
+        .filter(|node| has_state(node) && matches(&view.fleet, node, &request, status));
     let mut gate = call.api.gate(&view);
     let (nodes, next_page_token) = page(
         matching,
@@ -27,6 +35,13 @@ pub(crate) async fn list_nodes(
         |node| call.api.node_info(&view, node, &mut gate),
     )?;
     Ok(Answer { message: ListNodesResponse { nodes, next_page_token }, index: view.index })
+}
+
+fn state(name: &str) -> Result<NodeState, Status> {
+    NodeState::named(name).ok_or_else(|| {
+        let all: Vec<_> = NodeState::ALL.iter().map(|state| state.name()).collect();
+        Status::invalid_argument(format!("states: `{name:.40}` is unknown; use {}", all.join(", ")))
+    })
 }
 
 fn matches(

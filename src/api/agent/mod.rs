@@ -19,6 +19,7 @@ mod poll_commands;
 pub(super) mod rebalancer;
 mod register_node;
 mod renew_node;
+mod report_evidence;
 mod report_health;
 mod unchanged_reports;
 
@@ -35,5 +36,6 @@ pub(super) use self::{
     poll_commands::{poll_commands, to_message},
     register_node::register_node,
     renew_node::renew_node,
+    report_evidence::report_evidence,
     report_health::report_health,
 };

@@ -16,7 +16,7 @@ use crate::{
         principal::{Principal, agent_author},
     },
     call::{Answer, Call, require_node_id},
-    compat::incomplete_registrations::stores_whole_registration,
+    compat::incomplete_registrations::{accept_gpu_identity, stores_whole_registration},
 };
 
 /// Creates or updates a node's record and returns the agent's configuration.
@@ -40,6 +40,7 @@ pub(crate) async fn register_node(
     }
     let secret_accepted = accepts_secret(&call, &fleet, known, &request)?;
     let is_incomplete = omit_unstorable(&call, &fleet, &mut request);
+    let gpu_identity_accepted = accept_gpu_identity(&fleet, &mut request.gpus);
     if !secret_accepted {
         request.secret_hash.clear();
     }
@@ -80,6 +81,7 @@ pub(crate) async fn register_node(
         message: "registered".to_owned(),
         config: Some(config),
         secret_accepted,
+        gpu_identity_accepted,
     };
     Ok(Answer { message, index: committed.index })
 }

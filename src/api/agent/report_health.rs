@@ -78,6 +78,7 @@ fn response(call: &Call, node_id: &str, committed: &Committed) -> ReportHealthRe
         health_version: node.map_or(0, |node| health_version(&call.api, &fleet, node)),
         health_check_interval_seconds: node
             .map_or(0, |_| seconds(fleet.settings().health_check_interval_ms)),
+        wanted_evidence: node.and_then(|node| fleet.wanted_evidence(node, call.now())),
     }
 }
 

@@ -5,10 +5,10 @@ use bytes::Bytes;
 use navarch_fleet::{FleetState, PoolName};
 use navarch_proto::{
     api::{
-        CancelOperationRequest, ForgetNodeRequest, ForgiveGpuRequest, IssueCommandRequest,
-        OverrideBreakerRequest, PausePoolRequest, RepairNodeRequest, ReportPoolMetricsRequest,
-        ResetBreakerRequest, ResetNodeSecretRequest, RetryOperationRequest, RetryPoolRequest,
-        ScalePoolRequest, TerminateInstanceRequest,
+        AnnotateIncidentRequest, CancelOperationRequest, ForgetNodeRequest, ForgiveGpuRequest,
+        IssueCommandRequest, OverrideBreakerRequest, PausePoolRequest, RepairNodeRequest,
+        ReportPoolMetricsRequest, ResetBreakerRequest, ResetNodeSecretRequest,
+        RetryOperationRequest, RetryPoolRequest, ScalePoolRequest, TerminateInstanceRequest,
     },
     frame,
 };
@@ -124,6 +124,7 @@ macro_rules! concerns {
 }
 
 concerns! {
+    AnnotateIncidentRequest: "incident" incident_id;
     CancelOperationRequest: "operation" operation_id;
     RetryOperationRequest: "operation" operation_id;
     ForgetNodeRequest: "node" node_id;

@@ -1,6 +1,7 @@
 //! Completes the registrations that were made at feature level 0, which stores neither a boot ID nor
 //! a node secret. Once the level has risen, the leader answers one heartbeat of such a node with
 //! `not_found`, on which the agents of every release register again.
+//! The identities of GPUs, which need feature level 3, are completed in the same way.
 
 use std::{
     collections::HashMap,
@@ -9,7 +10,7 @@ use std::{
 };
 
 use navarch_fleet::{AGENT_LABEL, Cause, Feature, FleetState, InstanceState, Node, NodeNumber};
-use navarch_proto::api::NodeMetrics;
+use navarch_proto::api::{GpuInfo, NodeMetrics};
 
 use crate::turns::Turns;
 
@@ -25,6 +26,17 @@ const MAX_DELAY: Duration = Duration::from_secs(1);
 /// Returns whether the group's feature level can store a node's boot ID and secret.
 pub(crate) fn stores_whole_registration(fleet: &FleetState) -> bool {
     fleet.supports(Feature::NodeSecrets)
+}
+
+/// Returns whether `gpus` have identities that the group can store, and removes them if it cannot.
+pub(crate) fn accept_gpu_identity(fleet: &FleetState, gpus: &mut [GpuInfo]) -> bool {
+    let is_accepted = fleet.supports(Feature::Evidence);
+    for gpu in gpus.iter_mut().filter(|_| !is_accepted) {
+        gpu.serial_number.clear();
+        gpu.board_part_number.clear();
+        gpu.inforom_version.clear();
+    }
+    gpus.iter().any(GpuInfo::has_identity)
 }
 
 /// The leader's record of which nodes must register again.
@@ -81,6 +93,22 @@ impl IncompleteRegistrations {
         let next_request_ms = now_ms.saturating_add(REPEAT_AFTER_MS);
         records.nodes.insert(node.number.0, Record { requests_left, next_request_ms, ..record });
         Some(delay)
+    }
+
+    /// Like [`Self::request`], for an agent that reports a GPU identity that was not stored.
+    pub(crate) fn request_gpu_identity(
+        &self,
+        fleet: &FleetState,
+        node: &Node,
+        metrics: Option<&NodeMetrics>,
+        now_ms: u64,
+    ) -> Option<Duration> {
+        // An operation may depend on the heartbeat's response, which the request would replace.
+        let is_due = fleet.supports(Feature::Evidence)
+            && node.operation().is_none()
+            && can_register_safely(fleet, node, metrics);
+        let rate = fleet.settings().max_registrations_per_second;
+        is_due.then(|| self.lock().take_turn(now_ms, rate))?
     }
 
     fn lock(&self) -> MutexGuard<'_, Records> {

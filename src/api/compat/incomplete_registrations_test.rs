@@ -143,3 +143,19 @@ fn requests_to_register_again_stay_within_the_registration_rate() {
         assert_eq!((delays.len(), delays[99]), (100, Duration::from_millis(990)));
     }
 }
+
+#[tokio::test]
+async fn serial_number_is_omitted_below_feature_level_3_and_requested_from_then_on() {
+    let leader = Leader::new();
+    leader.store_node("n", LINUX, "");
+    for (level, is_stored) in [(2, false), (3, true)] {
+        raise_level_to(&leader.store, level);
+        let fleet = leader.fleet();
+        let mut gpus = [GpuInfo { serial_number: "1654".to_owned(), ..GpuInfo::default() }];
+        assert_eq!(accept_gpu_identity(&fleet, &mut gpus), is_stored);
+        assert_eq!(gpus[0].serial_number == "1654", is_stored);
+        let node = fleet.node("n").unwrap();
+        let request = leader.incomplete.request_gpu_identity(&fleet, node, None, START_MS);
+        assert_eq!(request.is_some(), is_stored);
+    }
+}

@@ -1,12 +1,12 @@
 //! The method table, which defines how each RPC is authorized and where it runs.
 
 use bytes::Bytes;
-use navarch_fleet::LIFECYCLE_LEVEL;
+use navarch_fleet::{Feature, LIFECYCLE_LEVEL};
 use navarch_proto::api::{
-    CancelOperationRequest, ForgetNodeRequest, ForgiveGpuRequest, IssueCommandRequest,
-    OverrideBreakerRequest, PausePoolRequest, RepairNodeRequest, ReportPoolMetricsRequest,
-    ResetBreakerRequest, ResetNodeSecretRequest, RetryOperationRequest, RetryPoolRequest,
-    ScalePoolRequest, TerminateInstanceRequest, TokenRole,
+    AnnotateIncidentRequest, CancelOperationRequest, ForgetNodeRequest, ForgiveGpuRequest,
+    IssueCommandRequest, OverrideBreakerRequest, PausePoolRequest, RepairNodeRequest,
+    ReportPoolMetricsRequest, ResetBreakerRequest, ResetNodeSecretRequest, RetryOperationRequest,
+    RetryPoolRequest, ScalePoolRequest, TerminateInstanceRequest, TokenRole,
 };
 
 use navarch_store::FleetStore;
@@ -227,6 +227,9 @@ fn control_plane_route(method: &str) -> Option<Route> {
         "GetNodeCommands" => at(Leader, unary!(agent::get_node_commands)).for_agents().routine(),
         "RenewNode" => at(Leader, unary!(agent::renew_node)).for_agents().above_level(|_| 1),
         "GetMachineChecks" => at(Leader, unary!(agent::get_machine_checks)).for_agents(),
+        "ReportEvidence" => at(Leader, unary!(agent::report_evidence))
+            .for_agents()
+            .above_level(|_| navarch_fleet::Feature::Evidence.level()),
         "AckCommand" => at(Leader, unary!(agent::ack_command)).for_agents(),
         "PollCommands" => at(Here, unary!(agent::poll_commands)).for_agents(),
         "IssueCommand" => at(Leader, unary!(agent::issue_command))
@@ -253,6 +256,8 @@ fn operator_route(method: &str) -> Option<Route> {
         "PausePool" => at(Leader, unary!(operator::pause_pool))
             .for_pools::<PausePoolRequest>()
             .above_level(operator::level_of_pause),
+        "PauseFleet" => at(Leader, unary!(operator::pause_fleet)).above_level(|_| 3),
+        "ResolveNodes" => at(Here, unary!(operator::resolve_nodes)).scanning().for_viewers(),
         "RetryPool" => at(Leader, unary!(operator::retry_pool)).for_pools::<RetryPoolRequest>(),
         "Explain" => at(Here, unary!(operator::explain)).scanning().for_viewers(),
         "ScalePool" => at(Leader, unary!(operator::scale_pool))
@@ -329,7 +334,10 @@ fn operation_route(method: &str) -> Option<Route> {
         }
         "ListRollouts" => at(Here, unary!(operator::list_rollouts)).scanning().for_viewers(),
         "GetRollout" => at(Here, unary!(operator::get_rollout)).scanning().for_viewers(),
-        "StartRollout" => at(Leader, unary!(operator::start_rollout)).within_view(),
+        "StartRollout" => {
+            let route = at(Leader, unary!(operator::start_rollout)).within_view();
+            return Some(route.above_level(operator::level_of_rollout));
+        }
         "PauseRollout" => at(Leader, unary!(operator::pause_rollout)).within_view(),
         "ResumeRollout" => at(Leader, unary!(operator::resume_rollout)).within_view(),
         "CancelRollout" => at(Leader, unary!(operator::cancel_rollout)).within_view(),
@@ -339,9 +347,28 @@ fn operation_route(method: &str) -> Option<Route> {
         "CancelSweep" => at(Leader, unary!(operator::cancel_sweep)).within_view(),
         "ListSuspects" => at(Here, unary!(operator::list_suspects)).scanning().for_viewers(),
         "ImportTopology" => at(Leader, unary!(operator::import_topology)).within_view(),
-        _ => return None,
+        _ => return incident_route(method),
     };
     Some(route.above_level(|_| LIFECYCLE_LEVEL))
+}
+
+/// Open incidents count up to now, and only the leader's clock runs between log entries.
+fn incident_route(method: &str) -> Option<Route> {
+    use operator::incident;
+    let route = match method {
+        "ListIncidents" => {
+            at(LeaderIfAny, unary!(incident::list_incidents)).scanning().for_viewers()
+        }
+        "GetIncident" => at(LeaderIfAny, unary!(incident::get_incident)).for_viewers(),
+        "AnnotateIncident" => {
+            at(Leader, unary!(incident::annotate_incident)).for_pools::<AnnotateIncidentRequest>()
+        }
+        "GetReliability" => {
+            at(LeaderIfAny, unary!(incident::get_reliability)).scanning().for_viewers()
+        }
+        _ => return None,
+    };
+    Some(route.above_level(|_| Feature::Incidents.level()))
 }
 
 fn replica_route(method: &str) -> Option<Route> {
@@ -351,6 +378,7 @@ fn replica_route(method: &str) -> Option<Route> {
         "RemoveReplica" => at(Leader, unary!(group::remove_replica)).for_admins(),
         "TransferLeader" => at(Leader, unary!(group::transfer_leader)),
         "SaveSnapshot" => at(Here, streaming!(group::save_snapshot)).for_admins(),
+        "GetSupportData" => at(Here, unary!(group::get_support_data)).scanning(),
         "GetLevel" => at(Here, unary!(group::get_level)).for_viewers(),
         "ChangeLevel" => at(Leader, unary!(group::change_level)).for_admins(),
         "ListReplicas" => at(LeaderIfAny, unary!(group::list_replicas)).for_viewers(),

@@ -12,7 +12,7 @@ use prometheus_client::{
     registry::Registry,
 };
 
-use super::{disk, gpu_series, lifecycle_series};
+use super::{disk, gpu_series, incident_series, lifecycle_series};
 use crate::{auth::warnings::SecuritySettings, call::Api};
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -84,8 +84,11 @@ pub(crate) fn of_replica(registry: &mut Registry, api: &Api) {
 /// Registers the fleet-wide metrics, which only the leader exports.
 pub(crate) fn of_fleet(registry: &mut Registry, api: &Api, view: &View, now: LogTime) {
     register_costs(registry, view, now);
+    register_pauses(registry, view);
     gpu_series::register(registry, &view.fleet, &api.liveness, now);
+    incident_series::register(registry, &view.fleet);
     lifecycle_series::register(registry, &view.fleet, now);
+    super::problem_series::register(registry, &view.fleet, now);
     let utilization = Real::<Pool>::default();
     let held = Family::<Held, Gauge>::default();
     for pool in view.fleet.pools() {
@@ -116,11 +119,27 @@ pub(crate) fn of_fleet(registry: &mut Registry, api: &Api, view: &View, now: Log
     registry.register("breaker_overridden", help, overridden);
 }
 
+fn register_pauses(registry: &mut Registry, view: &View) {
+    let fleet = Gauge::<i64>::default();
+    fleet.set(view.fleet.fleet_pause().is_some().into());
+    registry.register("fleet_paused", "1 while an operator has paused the whole fleet", fleet);
+    let pools = Family::<Pool, Gauge>::default();
+    for pool in view.fleet.pools() {
+        let is_paused = view.fleet.is_paused(pool.name.as_str());
+        pools.get_or_create(&Pool { pool: pool.name.to_string() }).set(is_paused.into());
+    }
+    registry.register("pool_paused", "1 while a pool is paused, alone or with the fleet", pools);
+}
+
 fn register_costs(registry: &mut Registry, view: &View, now: LogTime) {
     let hourly_cost = Real::<Pool>::default();
-    for instance in view.fleet.billed_instances() {
-        let labels = Pool { pool: instance.pool.to_string() };
-        let price = view.fleet.price_of(instance).map_or(0.0, |price| price.per_hour);
+    let machines = crate::unpriced::billed_machines(&view.fleet);
+    // An external pool without a price has no series, because its cost is not zero.
+    for one in
+        machines.filter(|one| one.price.is_some() || view.fleet.external_pool(one.pool).is_none())
+    {
+        let labels = Pool { pool: one.pool.to_owned() };
+        let price = one.price.map_or(0.0, |price| price.per_hour);
         hourly_cost.get_or_create(&labels).inc_by(price);
     }
     let help = "Cost per hour of a pool's instances with known prices, in US dollars; an upper \

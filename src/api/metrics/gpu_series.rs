@@ -2,15 +2,14 @@
 
 use std::collections::BTreeSet;
 
-use navarch_fleet::{FleetState, LogTime, Node};
-use navarch_proto::api::{HealthEventType, NodeStatus};
+use navarch_fleet::{FleetState, LogTime, Node, NodeState};
+use navarch_proto::api::HealthEventType;
 use navarch_store::liveness::Liveness;
 use prometheus_client::{
     metrics::{family::Family, gauge::Gauge},
     registry::Registry,
 };
 
-const STATES: [&str; 6] = ["schedulable", "spare", "cordoned", "draining", "unhealthy", "silent"];
 const XID_WINDOW_MS: u64 = 3_600_000;
 /// The highest XID (NVIDIA error code) with its own label value. Higher XIDs share the value
 /// `other`, so that agents cannot create unlimited series.
@@ -24,28 +23,35 @@ pub(crate) fn register(
     liveness: &Liveness,
     now: LogTime,
 ) {
-    let [nodes, gpus, xids] = [(); 3].map(|()| ByPool::default());
-    let count = |pool: &str, state: &str, node_count: i64, gpu_count: u32| {
-        let labels = [("pool", pool.to_owned()), ("state", state.to_owned())];
+    let [states, nodes, gpus, xids] = [(); 4].map(|()| ByPool::default());
+    let count = |pool: &str, state: NodeState, node_count: i64, gpu_count: u32| {
+        let Some(class) = class(state) else { return };
+        states
+            .get_or_create(&[("pool", pool.to_owned()), ("state", state.to_string())])
+            .inc_by(node_count);
+        let labels = [("pool", pool.to_owned()), ("state", class.to_owned())];
         nodes.get_or_create(&labels).inc_by(node_count);
         gpus.get_or_create(&labels).inc_by(gpu_count.into());
     };
     // Export zeros, so that a `sum()` query returns 0 instead of no data.
     for pool in fleet.pools().map(|pool| pool.name.as_str()).chain([""]) {
-        STATES.iter().for_each(|state| count(pool, state, 0, 0));
+        NodeState::ALL.iter().for_each(|state| count(pool, *state, 0, 0));
         xids.get_or_create(&[("pool", pool.to_owned()), ("xid", "other".to_owned())]).set(0);
     }
     for node in fleet.nodes() {
         let pool = pool_label(fleet, node);
-        if let Some(state) = state(node, liveness.is_silent(fleet, node, now)) {
-            count(pool, state, 1, node.gpu_count);
-        }
+        count(pool, liveness.node_state(fleet, node, now), 1, node.gpu_count);
         for xid in recent_xids(fleet, node, now) {
             xids.get_or_create(&[("pool", pool.to_owned()), ("xid", xid)]).inc();
         }
     }
     let quarantined = Gauge::<i64>::default();
     quarantined.set(fleet.given_up_gpus().count().try_into().unwrap_or(i64::MAX));
+    registry.register(
+        "node_states",
+        "Nodes of a pool, by the state that `navarch list` shows",
+        states,
+    );
     registry.register("pool_nodes", "Nodes of a pool, by state", nodes);
     registry.register("pool_gpus", "GPUs of a pool, by the state of their node", gpus);
     registry.register("xid_nodes", "Nodes that reported an XID in the last hour", xids);
@@ -59,18 +65,16 @@ pub(super) fn pool_label<'a>(fleet: &FleetState, node: &'a Node) -> &'a str {
     pool.filter(|pool| fleet.pool_spec(pool).is_some()).unwrap_or_default()
 }
 
-fn state(node: &Node, is_silent: bool) -> Option<&'static str> {
-    let scheduler = node.scheduler.as_ref();
-    let is_open =
-        scheduler.is_none_or(|one| one.cordoned_by_others.is_empty() && one.not_ready.is_none());
-    Some(match node.status() {
-        NodeStatus::Active | NodeStatus::Cordoned if is_silent => "silent",
-        NodeStatus::Active if is_open => "schedulable",
-        NodeStatus::Cordoned if node.is_ready_spare() => "spare",
-        NodeStatus::Active | NodeStatus::Cordoned => "cordoned",
-        NodeStatus::Draining => "draining",
-        NodeStatus::Unhealthy => "unhealthy",
-        NodeStatus::Unknown | NodeStatus::Terminated => return None,
+/// Returns the coarser label that `pool_nodes` and `pool_gpus` were released with.
+fn class(state: NodeState) -> Option<&'static str> {
+    Some(match state {
+        NodeState::Active | NodeState::Degraded => "schedulable",
+        NodeState::Spare => "spare",
+        NodeState::Cordoned | NodeState::NotReady => "cordoned",
+        NodeState::Draining | NodeState::Drained => "draining",
+        NodeState::Unhealthy | NodeState::Lost => "unhealthy",
+        NodeState::Silent => "silent",
+        NodeState::Terminated => return None,
     })
 }
 

@@ -123,12 +123,8 @@ fn save(file: &Path, samples: &Samples) -> io::Result<()> {
 
 fn sample(fleet: &FleetState, liveness: &Liveness, pool: &Pool, now: LogTime) -> Sample {
     let name = pool.name.as_str();
-    let size = fleet.pool_counts(name).size();
-    Sample {
-        target: fleet.wanted_size(pool),
-        size,
-        busy: mean_utilization(fleet, liveness, name, now),
-    }
+    let (size, target) = fleet.pool_size(pool);
+    Sample { target, size, busy: mean_utilization(fleet, liveness, name, now) }
 }
 
 /// Returns a node's GPU utilization in percent, unless its last heartbeat is too old to trust.

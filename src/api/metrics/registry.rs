@@ -269,7 +269,8 @@ fn pool_series(registry: &mut Registry, view: &View) {
     let pools: Vec<_> = view.fleet.pools().map(|pool| view.fleet.pool_info(pool)).collect();
     for (name, help, value) in families {
         let family = Family::<PoolLabels, Gauge>::default();
-        for pool in &pools {
+        let is_limit = matches!(name, "pool_min_nodes" | "pool_max_nodes");
+        for pool in pools.iter().filter(|pool| !(is_limit && pool.external)) {
             let labels = PoolLabels { pool: pool.name.clone() };
             family.get_or_create(&labels).set(i64::from(value(pool)));
         }

@@ -16,9 +16,11 @@ use super::{
 use crate::{
     call::{Answer, Api, Call},
     group::backup_status::backup_status,
+    node_counts::NodeCounts,
+    problem_list::{MAX_PROBLEMS, ProblemList},
 };
 
-/// The maximum number of nodes listed as needing attention.
+/// The maximum number of nodes listed as out of service.
 const MAX_UNHEALTHY: usize = 20;
 
 /// The maximum number of example node ids listed per warning.
@@ -37,11 +39,11 @@ pub(crate) async fn get_fleet_status(
         _ => String::new(),
     };
     let fleet = &view.fleet;
-    let now = call.api.store.log_time();
+    let (now, watched) = (call.api.store.log_time(), call.api.watched_until(fleet));
     let open_breakers: Vec<_> = fleet.breakers_to_show(now).collect();
     let single = call.api.liveness.single_replica_nodes(fleet);
     let pools =
-        fleet.pools().map(|pool| crate::pool_info::info(fleet, &call.api.liveness, pool, now));
+        fleet.pools().map(|pool| crate::pool_info::info(fleet, &call.api.liveness, pool, watched));
     let message = GetFleetStatusResponse {
         cluster_id: cluster_id(&call.api, fleet),
         session: fleet.session().id.0,
@@ -56,6 +58,7 @@ pub(crate) async fn get_fleet_status(
         controllers: if sees_all { (call.api.reports)() } else { Vec::new() },
         breakers: open_breakers.iter().map(line).chain(refusals(&call.api, fleet, now)).collect(),
         adopt_mode: adopt_mode(&call.api, fleet),
+        pause: fleet.fleet_pause().cloned(),
         failing_rules: failing_rules(&call.api, fleet),
         open_breakers,
         level: fleet.level(),
@@ -78,7 +81,7 @@ pub(crate) async fn get_fleet_status(
             .take(MAX_NAMED)
             .map(|one| one.id.to_string())
             .collect(),
-        ..needing_attention(&call.api, &view, now)
+        ..needing_attention(&call, &view, now)
     };
     Ok(Answer { message, index: view.index })
 }
@@ -97,27 +100,41 @@ fn refusals(api: &Api, fleet: &FleetState, now: LogTime) -> Option<String> {
     api.liveness.refused_connections().warning(fleet, now.as_ms()).map(str::to_owned)
 }
 
-/// Returns the nodes that are out of service, and then those whose heartbeat is overdue.
-pub(super) fn nodes_needing_attention<'a>(
+/// Returns the nodes that are out of service, in the order of their states.
+pub(super) fn out_of_service<'a>(
     fleet: &'a FleetState,
     liveness: &'a Liveness,
     now: LogTime,
 ) -> impl Iterator<Item = &'a Node> {
-    let inactive = fleet.inactive_nodes().filter(|node| !node.is_gone() && !node.is_ready_spare());
-    let available = fleet.nodes().filter(|node| !node.wants_attention() || node.is_ready_spare());
-    let silent = available.filter(move |node| liveness.is_silent(fleet, node, now));
-    inactive.chain(silent).map(|node| &**node)
+    let nodes = fleet.nodes().map(|node| (liveness.node_state(fleet, node, now), &**node));
+    let mut nodes: Vec<_> = nodes.filter(|(state, _)| state.is_out_of_service()).collect();
+    nodes.sort_by_key(|(state, _)| *state);
+    nodes.into_iter().map(|(_, node)| node)
 }
 
-/// Returns the part of the status that lists the nodes and operations that need attention.
-fn needing_attention(api: &Api, view: &View, now: LogTime) -> GetFleetStatusResponse {
+/// Returns the part of the status that has the problems and the states of the nodes.
+fn needing_attention(call: &Call, view: &View, now: LogTime) -> GetFleetStatusResponse {
+    let (api, scope) = (&call.api, call.context.principal.scope());
     let (fleet, mut gate) = (&view.fleet, api.gate(view));
-    let nodes = nodes_needing_attention(fleet, &api.liveness, now).take(MAX_UNHEALTHY);
+    let (watched, problems) =
+        (api.watched_until(fleet), ProblemList::of(fleet, &scope, &api.replica_list(), now));
+    let nodes = out_of_service(fleet, &api.liveness, watched).take(MAX_UNHEALTHY);
     let operations = fleet.operations().map(|(_, one)| one);
     let blocked: Vec<_> = operations.filter(|one| one.state == OperationState::Blocked).collect();
     let named = blocked.iter().take(MAX_NAMED);
     let held = long_maintenance(fleet, now);
     GetFleetStatusResponse {
+        nodes_by_state: NodeCounts::of(fleet, &api.liveness, fleet.nodes(), watched)
+            .by_name()
+            .collect(),
+        problems: problems
+            .all
+            .iter()
+            .take(MAX_PROBLEMS)
+            .map(navarch_fleet::Problem::to_info)
+            .collect(),
+        problem_count: u32::try_from(problems.all.len()).unwrap_or(u32::MAX),
+        problems_incomplete: problems.incomplete.unwrap_or_default().to_owned(),
         unhealthy_nodes: nodes.map(|node| api.node_info(view, node, &mut gate)).collect(),
         blocked_operations: named.map(|one| fleet.operation_info(one, &mut gate)).collect(),
         blocked_operation_count: u32::try_from(blocked.len()).unwrap_or(u32::MAX),

@@ -10,9 +10,11 @@ mod event;
 mod explain;
 mod get_fleet_status;
 mod health;
+pub(crate) mod incident;
 mod instance;
 mod node;
 mod operation;
+mod pause;
 mod pool;
 mod provider;
 mod rollout;
@@ -55,11 +57,13 @@ pub(super) use self::{
         get_command::get_command,
         get_node_metrics::get_node_metrics,
         list_commands::list_commands,
+        resolve_nodes::resolve_nodes,
     },
     operation::{
         operations::{cancel_operation, get_operation, list_operations, retry_operation},
         repair_node::{level_of_repair, repair_node},
     },
+    pause::pause_fleet,
     pool::{
         get_pool::get_pool,
         list_pools::list_pools,
@@ -70,8 +74,8 @@ pub(super) use self::{
     },
     provider::{check_provider::check_provider, providers::list_instance_types},
     rollout::{
-        cancel_rollout, current_rollouts, get_rollout, list_rollouts, pause_rollout,
-        resume_rollout, start_rollout,
+        cancel_rollout, current_rollouts, get_rollout, level_of_rollout, list_rollouts,
+        pause_rollout, resume_rollout, start_rollout,
     },
     scheduler::get_occupancy,
 };

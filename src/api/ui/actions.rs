@@ -55,8 +55,12 @@ pub(super) struct ActionForm {
     /// The ids of the faults despite which the operator has agreed to uncordon the node.
     confirmed: String,
     nodes: Option<u32>,
+    /// The duration of a pause of the fleet. 0 means until an operator resumes it.
+    hours: u32,
     /// The id of the operation to cancel or retry.
     operation: String,
+    /// An incident's new ticket number. Empty keeps the current one.
+    ticket: String,
 }
 
 pub(super) async fn of_node(
@@ -117,6 +121,27 @@ pub(super) async fn of_node(
         Ok(Some(confirmation)) => (StatusCode::CONFLICT, confirmation).into_response(),
         done => answer(&ui, done.map(drop), &format::node_url(&named.id)).await,
     }
+}
+
+pub(super) async fn of_incident(
+    State(ui): State<Arc<Ui>>,
+    Query(named): Query<Named>,
+    uri: Uri,
+    headers: HeaderMap,
+    Form(form): Form<ActionForm>,
+) -> Response {
+    let done = async {
+        let principal = admit(&ui, &headers, &uri, &form)?;
+        let request = api::AnnotateIncidentRequest {
+            incident_id: named.id.clone(),
+            ticket: Some(form.ticket.clone()).filter(|ticket| !ticket.is_empty()),
+            note: form.reason.clone(),
+        };
+        call(&ui, &principal, &format!("{OPERATOR}/AnnotateIncident"), &form.request, &request)
+            .await
+            .map(drop::<api::AnnotateIncidentResponse>)
+    };
+    answer(&ui, done.await, &format::incident_url(&named.id)).await
 }
 
 async fn run_check(
@@ -211,6 +236,28 @@ pub(super) async fn of_pool(
         }
     };
     answer(&ui, done.await, &format::pool_url(&named.name)).await
+}
+
+pub(super) async fn of_fleet(
+    State(ui): State<Arc<Ui>>,
+    uri: Uri,
+    headers: HeaderMap,
+    Form(form): Form<ActionForm>,
+) -> Response {
+    let done = async {
+        let principal = admit(&ui, &headers, &uri, &form)?;
+        let paused = match form.what.as_str() {
+            "pause" => true,
+            "resume" => false,
+            _ => return Err(invalid_action(&form)),
+        };
+        let duration_ms = u64::from(form.hours) * 3_600_000;
+        let request = api::PauseFleetRequest { paused, reason: form.reason.clone(), duration_ms };
+        let path = format!("{OPERATOR}/PauseFleet");
+        let done = call(&ui, &principal, &path, &form.request, &request).await;
+        done.map(drop::<api::PauseFleetResponse>)
+    };
+    answer(&ui, done.await, "/ui/").await
 }
 
 pub(super) async fn of_rollout(

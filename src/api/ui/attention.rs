@@ -1,211 +1,131 @@
-//! The list of problems that need attention, most severe first.
+//! Renders the list of problems, and the nodes that are out of service.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::collections::BTreeMap;
 
 use maud::{Markup, html};
-use navarch_fleet::{Alert, Liveness, LogTime, Node, OperationState, Pool, SchedulingState};
-use navarch_proto::api::ListReplicasResponse;
+use navarch_fleet::{Liveness, LogTime, Node, NodeState, OperationState, Problem, SchedulingState};
 
 use super::{
-    format::{about, in_query, money, node_url, number, pool_url, since, untrusted},
+    format::{about, counted, in_query, money, node_url, number, since, untrusted},
+    node_filter::pool_of,
     page::PageContext,
-    replicas::redundancy_line,
     sentences::sentence,
     square::Square,
 };
-use crate::redundancy::Redundancy;
+use crate::problem_list::{MAX_PROBLEMS, ProblemList};
 
-/// The maximum number of node problems that are listed. The Nodes page shows the rest.
+/// The maximum number of entries that each list shows at first.
 const MAX_LISTED: usize = 10;
-/// If there are more than this many problems of one kind, they are combined into one entry.
+/// More nodes of a pool than this in the same state are combined into one entry.
 const MAX_UNGROUPED: usize = 3;
+/// The maximum number of nodes that a problem links to.
+const MAX_LINKED: usize = 5;
 
-/// One problem in the "Needs attention" list.
-pub(super) struct Problem {
-    square: Option<Square>,
-    /// The node, if the problem is about exactly one.
-    node: Option<Arc<Node>>,
-    name: Markup,
-    is: &'static str,
-    since: Option<LogTime>,
-    why: Markup,
+/// Returns the heading of the fleet page.
+pub(super) fn title(ctx: &PageContext, problems: &ProblemList) -> String {
+    let out = ctx.counts(ctx.fleet.nodes()).count(NodeState::is_out_of_service) as usize;
+    match problems.all.len() {
+        0 if problems.incomplete.is_some() => "Problems are unknown".to_owned(),
+        0 if out > 0 => format!("{} out of service", counted(out, "node is", "nodes are")),
+        0 => "No problems".to_owned(),
+        count => format!("{} attention", counted(count, "problem needs", "problems need")),
+    }
 }
 
-/// Returns the problems that need attention, most severe first, and the number of those left out.
-pub(super) fn problems(ctx: &PageContext, group: &ListReplicasResponse) -> (Vec<Problem>, usize) {
-    let mut nodes: Vec<(Square, &Arc<Node>)> = ctx
-        .fleet
-        .nodes()
-        .filter(|node| !node.is_gone())
-        .map(|node| (ctx.square(node), node))
-        .filter(|(square, node)| {
-            square.is_trouble()
-                && (*square != Square::Draining
-                    || node.operator_hold().is_some()
-                    || square.word_for(node) == "drained" && node.operation().is_none())
-        })
-        .collect();
-    nodes.sort_by_key(|(square, _)| *square);
-    let incidents = super::topology::incidents(ctx, &mut nodes);
-    let of_nodes = of_nodes(ctx, &nodes);
-    let more = of_nodes.len().saturating_sub(MAX_LISTED);
-    let mut problems: Vec<Problem> = of_group(group).into_iter().collect();
-    problems.extend(incidents.into_iter().map(|incident| Problem {
-        square: Some(Square::Unhealthy),
-        node: None,
-        name: html! { "Domain " (untrusted(&incident.domain)) },
-        is: "failing",
-        since: incident.since,
-        why: incident.why,
-    }));
-    problems.extend(of_nodes.into_iter().take(MAX_LISTED));
-    problems.extend(ctx.fleet.pools().flat_map(|pool| of_pool(ctx, pool)));
-    let alerts = of_alerts(ctx, &problems);
-    problems.extend(alerts);
-    (problems, more)
-}
-
-fn of_pool(ctx: &PageContext, pool: &Pool) -> Vec<Problem> {
-    let name = pool.name.as_str();
-    let problem = |is: &'static str, since: Option<LogTime>, why: &str| Problem {
-        square: None,
-        node: None,
-        name: html! { a href=(pool_url(name)) { (untrusted(name)) } },
-        is,
-        since,
-        why: untrusted(&sentence(why)),
-    };
-    let mut problems = Vec::new();
-    if !pool.held_reason.is_empty()
-        && ctx.fleet.pool_counts(name).size() < ctx.fleet.wanted_size(pool)
-    {
-        problems.push(problem("cannot scale up", None, &pool.held_reason));
-    }
-    if let Some(demand) = pool.demand.as_ref().filter(|demand| demand.nodes.is_none()) {
-        let since = Some(LogTime::from_ms(demand.since_ms));
-        problems.push(problem("cannot read its scheduler", since, &demand.summary));
-    }
-    // Compute the current spending, because a cost budget alert has only the amount at which it
-    // fired.
-    if let Some(budget) = ctx.fleet.pool_spec(name).and_then(|spec| spec.budget.as_ref()) {
-        let (spent, limit) = (ctx.fleet.spent_this_month(name, ctx.now), budget.dollars_a_month);
-        let percent = (spent / limit * 100.0).floor();
-        if budget.at_percent.iter().any(|mark| percent >= f64::from(*mark)) {
-            let (spent, limit) = (money(spent), money(limit));
-            let caveat = crate::unpriced::HourlyCost::of_pool(&ctx.fleet, name).caveat();
-            let caveat = caveat.map(|text| format!(" ({text})")).unwrap_or_default();
-            let why = format!(
-                "the pool has spent {percent} % of its cost budget for this month: {spent} of \
-                 {limit}{caveat}"
-            );
-            problems.push(problem("has reached a cost budget threshold", None, &why));
+/// Renders the card. `shows_all` lifts the limit on the number of problems.
+pub(super) fn card(ctx: &PageContext, problems: &ProblemList, shows_all: bool) -> Markup {
+    let limit = if shows_all { MAX_PROBLEMS } else { MAX_LISTED };
+    let more = problems.all.len().saturating_sub(limit);
+    html! {
+        section class="card" id="wants" data-live {
+            header { h2 { "Needs attention" } }
+            @if let Some(why) = problems.incomplete { p class="more warn" { "This list may be incomplete: " (why) "." } }
+            @else if problems.all.is_empty() { p class="more soft" { "Nothing needs an operator now." } }
+            ul class="wants" id="problems" { @for one in problems.all.iter().take(limit) { (problem(one, ctx.now)) } }
+            @if more > 0 { p class="more" { a href="/ui/?only=trouble" { (number(more as u64)) " more" } } }
+            (out_of_service(ctx))
         }
     }
-    problems
 }
 
-/// Returns an entry for each node, or one for all nodes of a pool that are in the same state.
-fn of_nodes(ctx: &PageContext, nodes: &[(Square, &Arc<Node>)]) -> Vec<Problem> {
-    let mut groups = BTreeMap::<_, Vec<&Arc<Node>>>::new();
-    for (square, node) in nodes {
-        groups
-            .entry((
-                *square,
-                square.word_for(node),
-                node.pool.as_ref().map_or("", |pool| pool.as_str()),
-            ))
-            .or_default()
-            .push(node);
-    }
-    let mut problems = Vec::new();
-    for ((square, is, pool), nodes) in groups {
-        let since = |node: &Node| match square {
-            Square::Unhealthy => node.health.latched_at,
-            Square::Silent => Some(ctx.last_heartbeat(node)),
-            _ => node.maintenance_since(),
-        };
-        let link = |node: &Node| html! { a href=(node_url(node.id.as_str())) { (untrusted(node.id.as_str())) } };
-        let cost = |nodes: &[&Arc<Node>]| {
-            let price = |node: &&Arc<Node>| ctx.fleet.price_of(ctx.fleet.instance_of(node)?);
-            let sum: Option<f64> = nodes.iter().map(|node| Some(price(node)?.per_hour)).sum();
-            let sum = sum.filter(|_| square >= Square::Draining);
-            let is_bound = nodes.iter().filter_map(price).any(|price| price.is_upper_bound);
-            html! { @if let Some(sum) = sum { " This costs " @if is_bound { "up to " } (money(sum)) " per hour." } }
-        };
-        if nodes.len() <= MAX_UNGROUPED {
-            problems.extend(nodes.iter().map(|node| Problem {
-                square: Some(square),
-                node: Some(Arc::clone(node)),
-                name: link(node),
-                is,
-                since: since(node),
-                why: html! { (why(node, ctx)) (cost(&[node])) },
-            }));
-            continue;
+fn entry(square: Square, name: &Markup, lasted: Option<String>, text: &Markup) -> Markup {
+    html! { li { (square.alone()) div { h3 { span { (name) } @if let Some(lasted) = lasted { time { (lasted) } } } (text) } } }
+}
+
+fn link(id: &str) -> Markup {
+    html! { a href=(node_url(id)) { (untrusted(id)) } }
+}
+
+fn problem(problem: &Problem, now: LogTime) -> Markup {
+    let Problem { kind, subject, nodes, .. } = problem;
+    let name = html! { @if subject.contains('/') && !subject.ends_with('/') { (about(subject)) ": " } (kind) };
+    let text = html! {
+        p { (untrusted(&super::sentences::plain_sentence(&problem.text))) }
+        @if !nodes.is_empty() && !subject.starts_with("node/") {
+            p {
+                @for (place, id) in nodes.iter().take(MAX_LINKED).enumerate() {
+                    @if place == 0 { "Nodes: " } @else { ", " } (link(id.as_str()))
+                }
+                @if nodes.len() > MAX_LINKED { " and " (number((nodes.len() - MAX_LINKED) as u64)) " more" }
+            }
         }
-        let url = format!("/ui/nodes?state={is}&pool={}", in_query(pool));
-        let name = html! {
-            a href=(url) { (number(nodes.len() as u64)) " nodes" }
-            @if !pool.is_empty() { " of " (untrusted(pool)) } " are " (is)
-        };
-        let why =
-            html! { (cost(&nodes)) " For example, " (link(nodes[0])) ": " (why(nodes[0], ctx)) };
-        problems.push(Problem {
-            square: Some(square),
-            node: None,
-            name,
-            is: "",
-            since: nodes.iter().filter_map(|node| since(node)).min(),
-            why,
-        });
-    }
-    problems
+        p { "Next: " code { (untrusted(&problem.next)) } }
+    };
+    entry(
+        Square::Node(NodeState::Unhealthy, None),
+        &name,
+        problem.since.map(|at| since(at, now)),
+        &text,
+    )
 }
 
-/// Returns the firing alerts that do not duplicate the `listed` problems.
-fn of_alerts(ctx: &PageContext, listed: &[Problem]) -> Vec<Problem> {
-    let repeats = |alert: &Alert, node: &Node| {
-        alert.subject.strip_prefix("node/") == Some(node.id.as_str())
-            && obstacle(node).is_some_and(|message| alert.text.contains(message))
-    };
-    let is_listed = |one: &Alert| {
-        ["pool-short/", "budget/"].iter().any(|kind| one.key.starts_with(kind))
-            || one.subject.starts_with("domain/")
-            || listed
-                .iter()
-                .filter_map(|problem| problem.node.as_ref())
-                .any(|node| repeats(one, node))
-    };
-    let mut kinds = BTreeMap::<_, Vec<_>>::new();
-    for alert in ctx.fleet.alerts().filter(|one| one.over.is_none() && !is_listed(one)) {
-        kinds.entry(alert.key.split('/').next()).or_default().push(alert);
+/// Renders an entry for each node, or one for all nodes of a pool that are in the same state.
+fn out_of_service(ctx: &PageContext) -> Markup {
+    let mut similar = BTreeMap::<_, Vec<&Node>>::new();
+    for node in ctx.fleet.nodes().filter(|node| ctx.state(node).is_out_of_service()) {
+        similar.entry((ctx.state(node), pool_of(node))).or_default().push(node);
     }
-    let mut problems = Vec::new();
-    for alerts in kinds.values() {
-        let shown = if alerts.len() > MAX_UNGROUPED { 1 } else { alerts.len() };
-        for alert in &alerts[..shown] {
-            let name = html! {
-                (about(&alert.subject))
-                @if shown < alerts.len() { " and " a href="/ui/journal?kind=alert-firing" { (alerts.len() - shown) " more" } }
-            };
-            let (since, why) = (Some(alert.since), untrusted(&sentence(&alert.text)));
-            problems.push(Problem { square: None, node: None, name, is: "", since, why });
+    let size = |count: usize| if count > MAX_UNGROUPED { count } else { 1 };
+    let entries: Vec<_> =
+        similar.values().flat_map(|nodes| nodes.chunks(size(nodes.len()))).collect();
+    let more: usize = entries.iter().skip(MAX_LISTED).map(|nodes| nodes.len()).sum();
+    html! {
+        @if !entries.is_empty() {
+            header { h2 { "Out of service" } }
+            ul class="wants" { @for nodes in entries.iter().take(MAX_LISTED) { (of_nodes(ctx, nodes)) } }
         }
+        @if more > 0 { p class="more" { a href="/ui/nodes?state=out-of-service" { (number(more as u64)) " more" } } }
     }
-    problems
 }
 
-/// Returns a warning about reduced fault tolerance, unless all voting replicas are known to be
-/// live and their states do not differ.
-fn of_group(group: &ListReplicasResponse) -> Option<Problem> {
-    (!Redundancy::of(group).is_complete() || !group.state_mismatch.is_empty()).then(|| Problem {
-        square: None,
-        node: None,
-        name: html! { a href="/ui/replicas" { "Replicas" } },
-        is: "",
-        since: None,
-        why: redundancy_line(group),
-    })
+fn of_nodes(ctx: &PageContext, nodes: &[&Node]) -> Markup {
+    let Some(first) = nodes.first() else { return Markup::default() };
+    let (state, pool, id) = (ctx.state(first), pool_of(first), first.id.as_str());
+    let began = nodes.iter().filter_map(|node| match state {
+        NodeState::Unhealthy => node.health.latched_at,
+        NodeState::Silent | NodeState::Lost => Some(ctx.last_heartbeat(node)),
+        _ => node.maintenance_since(),
+    });
+    let prices: Option<Vec<_>> = nodes.iter().map(|node| ctx.fleet.price_of_node(node)).collect();
+    let name = html! {
+        @if nodes.len() == 1 { (link(id)) " is " } @else {
+            a href={ "/ui/nodes?state=" (state) "&pool=" (in_query(pool)) } { (number(nodes.len() as u64)) " nodes" }
+            @if !pool.is_empty() { " of " (untrusted(pool)) } " are "
+        }
+        (state)
+    };
+    let text = html! {
+        p {
+            @if nodes.len() > 1 { "For example, " (link(id)) ": " }
+            (why(first, ctx))
+            @if let Some(prices) = prices.filter(|_| !state.is_failed()) {
+                @if nodes.len() > 1 { " Together they cost " } @else { " This costs " }
+                @if prices.iter().any(|price| price.is_upper_bound) { "up to " }
+                (money(prices.iter().map(|price| price.per_hour).sum())) " per hour."
+            }
+        }
+    };
+    entry(Square::Node(state, None), &name, began.min().map(|at| since(at, ctx.now)), &text)
 }
 
 /// Returns what keeps the node's operation from running its current step, if that is recorded.
@@ -225,10 +145,17 @@ pub(super) fn why(node: &Node, ctx: &PageContext) -> Markup {
     let successor = replaced.and_then(|one| one.replaced_by.as_ref());
     // A faulty node shows its health or heartbeat problem, because the reason given for its last
     // cordon, drain or uncordon would not explain the fault.
-    let reason = match (Square::of(node, ctx), &node.liveness) {
-        (Square::Unhealthy | Square::Degraded, _) => node.health.description(),
-        (Square::Silent, Liveness::Lost(loss)) => loss.reason.to_string(),
-        (Square::Silent, Liveness::Beating) => "no heartbeat".to_owned(),
+    let held = node.scheduler.as_ref().map_or("", |status| &status.cordoned_by_others);
+    let reason = match (ctx.state(node), &node.liveness, node.unusable()) {
+        (NodeState::Unhealthy | NodeState::Degraded, ..) => node.health.description(),
+        (_, Liveness::Lost(loss), _) => loss.reason.to_string(),
+        (NodeState::Silent, ..) => "no heartbeat".to_owned(),
+        (NodeState::NotReady, _, Some(one)) => {
+            format!("the scheduler cannot use the node: {}", one.reason)
+        }
+        (NodeState::Cordoned, ..) if !held.is_empty() => {
+            format!("the node accepts no new work, because it is cordoned in the scheduler: {held}")
+        }
         _ => node.administrative_reason.to_string(),
     };
     let reason = if reason.is_empty() { "no reason was given" } else { &reason };
@@ -237,39 +164,18 @@ pub(super) fn why(node: &Node, ctx: &PageContext) -> Markup {
         @if let SchedulingState::Draining(drain) = node.administrative {
             @if drain.drained { " The node is drained." } @else { " The node is draining." }
         }
+        @if node.health.latched && ctx.fleet.mode_of(node) == navarch_fleet::Mode::Observe {
+            " Navarch only observes the node, and does not keep jobs off it."
+        }
         @if node.maintenance_since().is_some() { " The node is in maintenance." }
         @if let Some(operation) = node.operation().filter(|one| one.state == OperationState::Blocked) {
             " Operation " (operation.id) " is blocked: " (untrusted(operation.message.trim_end_matches('.'))) "."
         }
         @else if let Some(text) = obstacle(node) { " Its operation is waiting: " (untrusted(text)) "." }
-        @else if let Some(step) = node.operation().and_then(|one| one.step()) { " Its operation is at the step " (step) "." }
-        @if successor.is_some() { " A replacement has been requested." }
-    }
-}
-
-pub(super) fn list(problems: &[Problem], more: usize, now: LogTime) -> Markup {
-    html! {
-        section class="card" id="wants" data-live {
-            header { h2 { "Needs attention" } }
-            @if problems.is_empty() { p class="more soft" { "No problems." } }
-            ul class="wants" {
-                @for problem in problems {
-                    li {
-                        @match problem.square {
-                            Some(square) => (square.alone()),
-                            None => span class="sq one" { i class="w" {} },
-                        }
-                        div {
-                            h3 {
-                                span { (problem.name) " " @if !problem.is.is_empty() { @if problem.square.is_some() { "is " } (problem.is) } }
-                                @if let Some(at) = problem.since { time { (since(at, now)) } }
-                            }
-                            p { (problem.why) }
-                        }
-                    }
-                }
-            }
-            @if more > 0 { p class="more" { a href="/ui/nodes?state=problem" { (number(more as u64)) " more" } } }
+        @else if let Some(step) = node.operation().and_then(|one| one.step()) {
+            @let has_started = node.operation().is_some_and(|one| one.started_at.is_some());
+            " Its operation " @if has_started { "is at" } @else { "has not started" } " the step " (step) "."
         }
+        @if successor.is_some() { " A replacement has been requested." }
     }
 }

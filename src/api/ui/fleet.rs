@@ -1,7 +1,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use maud::{Markup, html};
-use navarch_fleet::{LogTime, Node, Pool, dollars};
+use navarch_fleet::{LogTime, Node, NodeState, Pool, dollars};
 use navarch_proto::api::ListReplicasResponse;
 use serde::Deserialize;
 
@@ -13,7 +13,7 @@ use super::{
     replicas::{leadership, redundancy_line},
     square::{Square, band, is_booting, unit},
 };
-use crate::unpriced::HourlyCost;
+use crate::{problem_list::ProblemList, unpriced::HourlyCost};
 
 /// The query parameters of the fleet page.
 #[derive(Debug, Default, Deserialize)]
@@ -33,22 +33,21 @@ pub(super) fn fleet(
     params: &FleetParams,
     group: &ListReplicasResponse,
 ) -> Markup {
-    if ctx.fleet.pools().next().is_none() && ctx.fleet.node_count() == 0 {
+    let problems = ProblemList::of(&ctx.fleet, &ctx.principal.scope(), group, ctx.now);
+    if ctx.fleet.pools().next().is_none() && ctx.fleet.node_count() == 0 && problems.all.is_empty()
+    {
         return empty(ctx, group);
     }
-    let (problems, more) = attention::problems(ctx, group);
-    let title = match problems.len() + more {
-        0 => "No problems".to_owned(),
-        count => format!("{} attention", counted(count, "problem needs", "problems need")),
-    };
+    let title = attention::title(ctx, &problems);
     let main = html! {
         div class="head" id="head" data-live {
             div { h1 { (title) } p { (sentence(ctx, group)) " " (redundancy_line(group)) } }
             (key_metrics(ctx))
         }
+        (super::pause::button(ctx))
         (super::rollouts::cards(ctx, None))
         div class="columns fleet" {
-            (attention::list(&problems, more, ctx.now))
+            (attention::card(ctx, &problems, params.only == "trouble"))
             (machines(ctx, params))
             section class="card" id="news" data-live {
                 header { h2 { "Recent events" } }
@@ -60,18 +59,13 @@ pub(super) fn fleet(
     page(ctx, &title, "/ui/", &main)
 }
 
-/// Returns whether jobs can start on the node, according to both Navarch and its scheduler.
-fn is_in_service(ctx: &PageContext, node: &Node) -> bool {
-    matches!(ctx.square(node), Square::Serving(_)) && ctx.fleet.accepts_jobs(node)
-}
-
 fn sentence(ctx: &PageContext, group: &ListReplicasResponse) -> String {
-    let there: Vec<_> = ctx.fleet.nodes().filter(|node| !node.is_gone()).collect();
-    let serving = there.iter().filter(|node| is_in_service(ctx, node)).count();
+    let counts = ctx.counts(ctx.fleet.nodes());
     format!(
-        "{} of {} nodes are in service, and {}.",
-        number(serving as u64),
-        number(there.len() as u64),
+        "{} of {} nodes are in service{}, and {}.",
+        number(counts.count(NodeState::is_in_service).into()),
+        number(counts.total().into()),
+        counts.others(),
         leadership(group)
     )
 }
@@ -79,7 +73,7 @@ fn sentence(ctx: &PageContext, group: &ListReplicasResponse) -> String {
 fn key_metrics(ctx: &PageContext) -> Markup {
     let there = || ctx.fleet.nodes().filter(|node| !node.is_gone());
     let gpus = |only_serving: bool| -> u64 {
-        let wanted = there().filter(|node| !only_serving || is_in_service(ctx, node));
+        let wanted = there().filter(|node| !only_serving || ctx.state(node).is_in_service());
         wanted.map(|node| u64::from(node.gpu_count)).sum()
     };
     let reported: Vec<u64> =
@@ -97,9 +91,9 @@ fn key_metrics(ctx: &PageContext) -> Markup {
                 Some(busy) => { (busy) " %" },
                 None => span class="faint" { "not reported" },
             } } } }
-            div { dt { "Cost per hour" } dd { b { (money(cost.dollars)) }
+            div { dt { "Cost per hour" } dd { b { @if cost.is_unknown() { "unknown" } @else { (money(cost.dollars)) } }
                 @if let Some(caveat) = cost.caveat() { " " span class="faint" { (caveat) } } } }
-            div { dt { "Cost this month" } dd { b { (money(spent)) } " " span title="Projected total for the month at the current cost per hour" { "heading for " (money(spent + cost.dollars * hours_left)) }
+            div { dt { "Cost this month" } dd { @if cost.is_unknown() && spent <= 0.0 { b { "unknown" } } @else { b { (money(spent)) } " " span title="Projected total for the month at the current cost per hour" { "heading for " (money(spent + cost.dollars * hours_left)) } }
                 @if let Some(caveat) = cost.caveat() { " " span class="faint" { (caveat) } } } }
         }
     }
@@ -210,20 +204,23 @@ fn one_pool(ctx: &PageContext, pool: &Pool, params: &FleetParams, unit: usize) -
     if only_trouble && zones.is_empty() {
         return Markup::default();
     }
-    let size = ctx.fleet.pool_counts(name).size();
-    let short = ctx.fleet.wanted_size(pool).saturating_sub(size);
+    let (size, wanted) = ctx.fleet.pool_size(pool);
+    let short = wanted.saturating_sub(size);
     let spec = ctx.fleet.pool_spec(name);
+    let nodes = ctx.counts(ctx.fleet.nodes_in_pool(name));
+    let serving = nodes.count(NodeState::is_in_service);
+    let is_short = serving < pool.target || nodes.count(NodeState::is_out_of_service) > 0;
     let cost = HourlyCost::of_pool(&ctx.fleet, name);
     html! {
         section class="pool" {
             div class="name" {
                 h3 { a href=(pool_url(name)) { (untrusted(name)) } }
-                p class="size" { b class=[(short > 0).then_some("warn")] { (number(size.into())) } " of " (number(ctx.fleet.wanted_size(pool).into())) }
+                p class="size" { b class=[is_short.then_some("warn")] { (number(serving.into())) } " of " (number(nodes.total().into())) " in service" }
                 @if let Some(spec) = spec { p class="soft" { (untrusted(&spec.instance_type)) } }
             }
             div {
                 (bands(zones, unit, if only_trouble { 0 } else { short }))
-                p { (state_of(pool, short, ctx.now)) }
+                p { (state_of(ctx, pool, short)) }
             }
             div class="day" {
                 p { "last 24 hours" }
@@ -233,7 +230,7 @@ fn one_pool(ctx: &PageContext, pool: &Pool, params: &FleetParams, unit: usize) -
                         Some(busy) => { b { (busy) " %" } " utilization" },
                         None => span class="faint" { "utilization not reported" },
                     } }
-                    span { b { (money(cost.dollars)) } " per hour"
+                    span { b { @if cost.is_unknown() { "unknown cost" } @else { (money(cost.dollars)) } } " per hour"
                         @if let Some(caveat) = cost.caveat() { " (" (caveat) ")" } }
                 }
             }
@@ -242,14 +239,16 @@ fn one_pool(ctx: &PageContext, pool: &Pool, params: &FleetParams, unit: usize) -
 }
 
 /// Renders the reason for a pool's current size.
-pub(super) fn state_of(pool: &Pool, short: u32, now: LogTime) -> Markup {
+pub(super) fn state_of(ctx: &PageContext, pool: &Pool, short: u32) -> Markup {
     html! {
-        @if pool.paused { b class="warn" { "Paused. " } }
+        @let out = ctx.counts(ctx.fleet.nodes_in_pool(pool.name.as_str())).count(NodeState::is_out_of_service);
+        @if out > 0 { b class="warn" { (counted(out as usize, "node is", "nodes are")) " out of service. " } }
+        @if ctx.fleet.is_paused(pool.name.as_str()) { b class="warn" { "Paused. " } }
         @if short > 0 && !pool.held_reason.is_empty() {
             b class="warn" { (counted(short as usize, "machine is", "machines are")) " missing. " } (untrusted(&pool.held_reason))
         } @else if let Some(demand) = &pool.demand {
             (untrusted(&demand.summary))
-        } @else { (untrusted(&super::sentences::sentence(match &*crate::pool_info::target_reason(pool, now) { "its minimum" => "the target is the pool's minimum", reason => reason }))) }
+        } @else { (untrusted(&super::sentences::sentence(match &*crate::pool_info::target_reason(pool, ctx.now) { "its minimum" => "the target is the pool's minimum", reason => reason }))) }
     }
 }
 

@@ -29,6 +29,10 @@ pub(super) fn node_url(id: &str) -> String {
     format!("/ui/node?id={}", in_query(id))
 }
 
+pub(super) fn incident_url(id: &str) -> String {
+    format!("/ui/incident?id={}", in_query(id))
+}
+
 pub(super) fn pool_url(name: &str) -> String {
     format!("/ui/pool?name={}", in_query(name))
 }
@@ -89,6 +93,7 @@ pub(super) fn ago(at: &prost_types::Timestamp, now: LogTime) -> String {
 pub(super) fn about(subject: &str) -> Markup {
     match subject.split_once('/') {
         Some(("node", id)) => html! { a href=(node_url(id)) { (untrusted(id)) } },
+        Some(("incident", id)) => html! { a href=(incident_url(id)) { (untrusted(id)) } },
         Some(("pool", name)) => html! { a href=(pool_url(name)) { (untrusted(name)) } },
         // Instance ids have 32 hex digits and differ most at the end, so only the last digits are
         // shown.

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, fmt::Write as _};
 
 use maud::{Markup, html};
-use navarch_fleet::{GpuIncident, LogTime, Node};
+use navarch_fleet::{LogTime, Node};
 use navarch_proto::api::{GetNodeMetricsResponse, GpuIncidentKind, GpuInfo, GpuMetrics};
 
 use super::{
@@ -102,14 +102,8 @@ impl Week {
     /// the node joined its pool.
     fn of(ctx: &PageContext, gpu: &str) -> Self {
         let mut week = Self::default();
-        let sees_all = ctx.principal.scope().is_all();
-        let is_shown = |one: &&GpuIncident| {
-            let node = ctx.fleet.node(&one.node_id);
-            one.kind == GpuIncidentKind::Fault
-                && (sees_all || node.is_some_and(|node| one.at >= node.pool_since))
-        };
-        let record = ctx.fleet.gpu_record(gpu);
-        for incident in record.map_or(&[][..], |one| one.incidents()).iter().filter(is_shown) {
+        let history = ctx.fleet.gpu_history(gpu, ctx.now.minus_ms(WEEK_UNITS * UNIT_MS));
+        for incident in history.iter().filter(|one| one.kind == GpuIncidentKind::Fault) {
             let ago = ctx.now.as_ms().saturating_sub(incident.last_at.as_ms()) / UNIT_MS;
             if ago >= WEEK_UNITS {
                 continue;

@@ -3,13 +3,14 @@
 //! | module | purpose |
 //! |---|---|
 //! | `fleet`, `pool`, `nodes`, `node`, `operations`, `events`, `config`, `replicas`, `sign_in` | one page each |
+//! | `incidents`, `reliability` | the records of outages, and their report |
 //! | `node_filter`, `bulk` | the search of the node table, and actions on many nodes |
 //! | `gpus` | the table of a node's GPUs |
 //! | `sentences` | faults and events in words |
 //! | `sso` | signing in through an identity provider |
-//! | `attention` | the list of problems that need attention |
+//! | `attention` | the problems, and the nodes that are out of service |
 //! | `lifecycle` | a node's conditions, holds and operation |
-//! | `topology` | nodes' locations, and the incidents of domains |
+//! | `topology` | nodes' locations |
 //! | `square`, `chart` | the node status square and the 24-hour pool chart |
 //! | `page` | the common page layout and the caller's view of the fleet |
 //! | `state`, `error_page` | the state that the handlers share, and the pages for failed requests |
@@ -33,6 +34,7 @@ mod fleet;
 mod form;
 mod format;
 mod gpus;
+mod incidents;
 mod lifecycle;
 mod node;
 mod node_filter;
@@ -40,7 +42,9 @@ mod nodes;
 mod operations;
 mod page;
 mod page_cache;
+mod pause;
 mod pool;
+mod reliability;
 mod replicas;
 mod rollouts;
 mod sentences;
@@ -86,9 +90,13 @@ pub fn ui(api: Arc<Api>, gate: Arc<TokenAuthorizer>, dispatcher: Dispatcher) -> 
         .route("/ui/", get(show_fleet))
         .route("/ui/pool", get(show_pool).post(actions::of_pool))
         .route("/ui/node", get(show_node).post(actions::of_node))
+        .route("/ui/pause", axum::routing::post(actions::of_fleet))
         .route("/ui/rollout", axum::routing::post(actions::of_rollout))
         .route("/ui/nodes", get(nodes::show).post(bulk::submit))
         .route("/ui/operations", get(operations::show))
+        .route("/ui/incidents", get(incidents::show_list))
+        .route("/ui/incident", get(incidents::show_one).post(actions::of_incident))
+        .route("/ui/reliability", get(reliability::show))
         .route("/ui/config", get(config::show))
         .route("/ui/sso", get(sso::begin))
         .route("/ui/sso/callback", get(sso::finish))

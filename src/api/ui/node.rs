@@ -1,5 +1,5 @@
 use maud::{Markup, html};
-use navarch_fleet::{EventKind, LogTime, Node, SchedulingState};
+use navarch_fleet::{EventKind, LogTime, Node, NodeState, SchedulingState};
 use navarch_proto::api::{CommandInfo, GetNodeMetricsResponse};
 
 use super::{
@@ -14,7 +14,7 @@ use super::{
 
 pub(super) fn node(ctx: &PageContext, node: &Node, metrics: &GetNodeMetricsResponse) -> Markup {
     let id = node.id.as_str();
-    let square = Square::of(node, ctx);
+    let (square, state) = (Square::of(node, ctx), ctx.state(node));
     let pool = node.pool.as_ref().map(|pool| pool.as_str());
     let main = html! {
         div class="head of-one" id="head" data-live {
@@ -28,15 +28,15 @@ pub(super) fn node(ctx: &PageContext, node: &Node, metrics: &GetNodeMetricsRespo
                 }
                 div class="title" {
                     (square.alone()) h1 { (untrusted(id)) }
-                    @if square != Square::Draining && !node.is_gone() {
-                        span class=(if square < Square::Draining { "pill bad" } else { "pill" }) { (square.word_for(node)) }
-                    }
-                    @if node.is_gone() { span class="pill" { "terminated" } }
-                    @if let SchedulingState::Draining(drain) = node.administrative {
-                        span class="pill" { @if drain.drained { "drained" } @else { "draining" } }
+                    span class=(if state.is_failed() { "pill bad" } else { "pill" }) { (state) }
+                    @if state.is_failed() && matches!(node.administrative, SchedulingState::Draining(_)) {
+                        span class="pill" { (node.administrative) }
                     }
                 }
                 p class="why" { (condition(ctx, node, square)) }
+                @for problem in ctx.fleet.node_problems(node, ctx.now) {
+                    p { b class="warn" { "Needs attention: " } (untrusted(&problem.text)) }
+                }
             }
             @if !node.is_gone() { (actions(ctx, node)) }
         }
@@ -44,6 +44,7 @@ pub(super) fn node(ctx: &PageContext, node: &Node, metrics: &GetNodeMetricsRespo
         div class="columns" {
             div {
                 (lifecycle::cards(ctx, node))
+                (super::incidents::of_node(ctx, id))
                 section class="card" id="news" data-live {
                     header { h2 { "Recent events" } span { "for this node" } }
                     (recent_events(ctx, &format!("node/{id}"), 12))
@@ -59,16 +60,13 @@ pub(super) fn node(ctx: &PageContext, node: &Node, metrics: &GetNodeMetricsRespo
 
 /// Describes whether the node accepts work, and if not, why.
 fn condition(ctx: &PageContext, node: &Node, square: Square) -> Markup {
-    let held = node.scheduler.as_ref().map_or("", |status| &status.cordoned_by_others);
     let is_replaced = ctx.fleet.instance_of(node).is_some_and(|one| one.replaced_by.is_some());
     html! {
         @if node.is_gone() { "The node accepts no work." }
         @else if square.is_trouble() { (why(node, ctx)) }
-        @else if square == Square::Spare { "The node is a standby spare, and accepts work only when its pool needs another node." }
+        @else if ctx.state(node) == NodeState::Spare { "The node is a standby spare, and accepts work only when its pool needs another node." }
         @else {
-            @if !held.is_empty() { "The node accepts no new work, because it is cordoned in the scheduler: " (untrusted(held)) "." }
-            @else if let Some(not_ready) = node.unusable() { "The scheduler cannot use the node: " (untrusted(&not_ready.reason)) "." }
-            @else { "The node accepts work." }
+            "The node accepts work."
             @if is_replaced { " A replacement has been requested." }
         }
         @if !node.is_gone() && !node.health.latched { (cleared_verdict(ctx, node)) }

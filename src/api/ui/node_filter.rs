@@ -1,6 +1,6 @@
 //! Selects and sorts the rows of the node table.
 
-use navarch_fleet::Node;
+use navarch_fleet::{Node, NodeState};
 use serde::Deserialize;
 use tonic::Status;
 
@@ -9,18 +9,11 @@ use super::{format::in_query, page::PageContext, square::Square};
 /// The maximum number of search words, because each word is compared with every node.
 const MAX_WORDS: usize = 32;
 
-pub(super) const STATES: [&str; 10] = [
-    "problem",
-    "unhealthy",
-    "lost",
-    "silent",
-    "degraded",
-    "draining",
-    "drained",
-    "cordoned",
-    "spare",
-    "active",
-];
+/// Returns the choices of the state filter.
+pub(super) fn states() -> Vec<&'static str> {
+    let states = NodeState::ALL.iter().filter(|state| **state != NodeState::Terminated);
+    ["out-of-service"].into_iter().chain(states.map(|state| state.name())).collect()
+}
 
 /// The query string of the node table.
 #[derive(Clone, Debug, Default, Deserialize)]
@@ -69,8 +62,9 @@ impl NodeFilter {
         let words: Vec<_> = search.split_whitespace().collect();
         let has_state = |node: &Node| match self.state.as_str() {
             "" => true,
-            "problem" => ctx.square(node).is_trouble(),
-            state => ctx.square(node).word_for(node) == state,
+            // Links from earlier releases have `problem`.
+            "out-of-service" | "problem" => ctx.state(node).is_out_of_service(),
+            state => ctx.state(node).name() == state,
         };
         let nodes =
             ctx.fleet.nodes().map(|node| &**node).filter(|node| {
@@ -86,9 +80,7 @@ impl NodeFilter {
             "location" => nodes.sort_by_key(|node| location_of(node)),
             "gpus" => nodes.sort_by_key(|node| node.gpu_count),
             "utilization" => nodes.sort_by_cached_key(|node| ctx.utilization(node)),
-            // The default order ignores utilization, which would reorder the active nodes at each
-            // refresh.
-            _ => nodes.sort_by_cached_key(|node| ctx.square(node).min(Square::Serving(None))),
+            _ => nodes.sort_by_cached_key(|node| ctx.state(node)),
         }
         if self.sort.starts_with('-') {
             nodes.reverse();
@@ -125,7 +117,7 @@ fn has_words(node: &Node, square: Square, words: &[&str]) -> bool {
         &node.zone,
         &node.instance_type,
         &fault,
-        square.word_for(node),
+        square.word(),
         // The search skips the reason for a healthy node's status, because the node table does not
         // show it.
         if square.is_trouble() { node.reason() } else { "" },

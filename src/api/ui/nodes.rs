@@ -16,7 +16,7 @@ use super::{
     error_page::failed,
     form::action_form,
     format::{clean, counted, node_url, number, pool_url, untrusted},
-    node_filter::{NodeFilter, STATES, location_of, pool_of},
+    node_filter::{NodeFilter, location_of, pool_of, states},
     page::{PageContext, page},
     state::Ui,
 };
@@ -89,7 +89,7 @@ fn search(ctx: &PageContext, filter: &NodeFilter) -> Markup {
             form class="filter short" action="/ui/nodes" method="get" aria-label="Filter" {
                 label { "Search " input type="search" name="q" value=(clean(&filter.q)) placeholder="Name, address, zone, rack, GPU, reason or key=value"; }
                 label { "Pool " (menu("pool", &filter.pool, &Vec::from_iter(pools))) }
-                label { "State " (menu("state", &filter.state, &STATES)) }
+                label { "State " (menu("state", &filter.state, &states())) }
                 button class="main" { "Show" }
                 input type="hidden" name="sort" value=(filter.sort);
             }
@@ -130,12 +130,12 @@ fn row(ctx: &PageContext, node: &Node) -> Markup {
                 @if ctx.can_change() { input type="checkbox" form="bulk" name="node" value=(id) aria-label={ "Select " (clean(id)) }; }
                 a href=(node_url(id)) { (untrusted(id)) }
             } }
-            td class="half" { div class="check" { (square.alone()) (square.word_for(node)) } }
+            td class="half" { div class="check" { (square.alone()) (square.word()) } }
             td data-l="Pool" { @if ctx.fleet.pool(pool).is_some() { a href=(pool_url(pool)) { (untrusted(pool)) } } @else { (untrusted(pool)) } }
             td data-l="Location" { (untrusted(location_of(node))) }
             td data-l="GPUs" { (node.gpu_count) }
             td data-l="Utilization" {
-                @match ctx.utilization(node).filter(|_| !node.is_lost() && !ctx.is_silent(node)) {
+                @match ctx.utilization(node) {
                     Some(percent) => { (percent) " %" },
                     None => span class="faint" { "unknown" },
                 }

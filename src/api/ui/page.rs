@@ -7,7 +7,7 @@ use std::{
 };
 
 use maud::{DOCTYPE, Markup, PreEscaped, html};
-use navarch_fleet::{FleetState, LogTime, Node, NodeNumber};
+use navarch_fleet::{FleetState, LogTime, Node, NodeNumber, NodeState};
 use navarch_store::View;
 
 use super::{
@@ -16,7 +16,7 @@ use super::{
     sentences,
     square::Square,
 };
-use crate::{auth::principal::Principal, call::Api};
+use crate::{auth::principal::Principal, call::Api, node_counts::NodeCounts};
 
 const LOGO: &str = r#"<svg viewBox="0 0 17 15" aria-hidden="true"><path d="M1 15V0h3.8l7.4 10V0H16v15h-3.8L4.8 5v10z"/></svg>"#;
 
@@ -27,8 +27,8 @@ pub(super) struct PageContext {
     pub(super) fleet: Arc<FleetState>,
     pub(super) index: u64,
     pub(super) now: LogTime,
-    /// The status square of every node, computed on first use.
-    squares: OnceLock<HashMap<NodeNumber, Square>>,
+    /// The state of every node, computed on first use, so that all parts of a page agree.
+    states: OnceLock<HashMap<NodeNumber, NodeState>>,
 }
 
 impl PageContext {
@@ -37,14 +37,24 @@ impl PageContext {
         let scope = principal.scope();
         let fleet = if scope.is_all() { fleet } else { Arc::new(fleet.within(&scope)) };
         let now = api.store.log_time();
-        Self { api: Arc::clone(api), principal, fleet, index, now, squares: OnceLock::new() }
+        Self { api: Arc::clone(api), principal, fleet, index, now, states: OnceLock::new() }
     }
 
-    /// Returns [`Square::of`] for `node`, from a cache that is filled once for all nodes.
+    pub(super) fn state(&self, node: &Node) -> NodeState {
+        let states = self.states.get_or_init(|| {
+            let now = self.api.watched_until(&self.fleet);
+            let state = |node: &Node| self.api.liveness.node_state(&self.fleet, node, now);
+            self.fleet.nodes().map(|node| (node.number, state(node))).collect()
+        });
+        states.get(&node.number).copied().unwrap_or(NodeState::Terminated)
+    }
+
+    pub(super) fn counts<'a>(&self, nodes: impl Iterator<Item = &'a Arc<Node>>) -> NodeCounts {
+        nodes.map(|node| (self.state(node), 1)).collect()
+    }
+
     pub(super) fn square(&self, node: &Node) -> Square {
-        let all = || self.fleet.nodes().map(|node| (node.number, Square::of(node, self))).collect();
-        let known = self.squares.get_or_init(all).get(&node.number).copied();
-        known.unwrap_or_else(|| Square::of(node, self))
+        Square::of(node, self)
     }
 
     /// Returns the mean GPU utilization of a node, in percent.
@@ -55,17 +65,6 @@ impl PageContext {
     pub(super) fn last_heartbeat(&self, node: &Node) -> LogTime {
         let seen_ms = self.api.liveness.last_seen_ms(&self.fleet, node.number);
         LogTime::from_ms(seen_ms).max(node.registered_at)
-    }
-
-    /// Returns whether a node's heartbeat is overdue, even if it is not marked as lost yet.
-    pub(super) fn is_silent(&self, node: &Node) -> bool {
-        !node.is_gone()
-            && navarch_store::silence::is_silent(
-                &self.fleet,
-                node,
-                self.last_heartbeat(node),
-                self.now,
-            )
     }
 
     pub(super) fn can_change(&self) -> bool {
@@ -97,6 +96,7 @@ impl PageContext {
                      until an operator reviews the fleet and runs " code { "navarch snapshot end-adoption" } "."
                 }
             }
+            (super::pause::banner(self))
             @for (key, breaker) in open {
                 p class="banner red" role="status" {
                     b { "Replacements are stopped in " (untrusted(&key.to_string())) "." } " " (untrusted(breaker.reason(self.now)))
@@ -126,6 +126,9 @@ pub(super) fn page(ctx: &PageContext, title: &str, current: &str, main: &Markup)
                     a class="brand" href="/ui/" { (PreEscaped(LOGO)) "Navarch" }
                     nav aria-label="Main navigation" {
                         (link("/ui/", "Fleet")) (link("/ui/nodes", "Nodes")) (link("/ui/operations", "Operations"))
+                    @if ctx.fleet.supports(navarch_fleet::Feature::Incidents) {
+                        (link("/ui/incidents", "Incidents")) (link("/ui/reliability", "Reliability"))
+                    }
                     (link("/ui/journal", "Events")) (link("/ui/replicas", "Replicas"))
                     @if ctx.can_change() { (link("/ui/config", "Configuration")) }
                     }

@@ -25,17 +25,19 @@ pub(super) fn pool(ctx: &PageContext, pool: &Pool, by_topology: bool) -> Markup 
                 div class="title" {
                     h1 { (untrusted(name)) }
                     @if info.paused { span class="pill warn" { "paused" } }
+                    @if ctx.fleet.pool_restriction(name).is_some() { span class="pill warn" { (info.mode) " mode" } }
                     @if info.retiring { span class="pill" { "being removed" } }
                 }
-                p class="why" { (state_of(pool, short, ctx.now)) }
+                p class="why" { (state_of(ctx, pool, short)) }
+                @if let Some((what, remedy)) = ctx.fleet.selection_gap(pool) { p { "Members: " (untrusted(&what)) "; " (untrusted(&remedy)) } }
                 @if !info.scale_down_held.is_empty() { p { "Scale-down is blocked: " (untrusted(&info.scale_down_held)) } }
                 @if !info.replacement_held.is_empty() { p { "Replacements are blocked: " (untrusted(&info.replacement_held)) } }
             }
             dl class="stats" {
-                div { dt { "Nodes" } dd { b { (number(info.size.into())) } " of " (number(ctx.fleet.wanted_size(pool).into())) } }
-                div { dt { "Size limits" } dd { b { (info.min_nodes) " to " (info.max_nodes) } } }
+                div { dt { "Nodes" } dd { b { (number(info.size.into())) } @if !info.external { " of " (number(ctx.fleet.wanted_size(pool).into())) } } }
+                @if !info.external { div { dt { "Size limits" } dd { b { (info.min_nodes) " to " (info.max_nodes) } } } }
                 @if let Some(busy) = ctx.api.pool_utilization(name) { div { dt { "Utilization" } dd { b { (busy) " %" } } } }
-                div { dt { "Healthy" } dd { b { (number(info.healthy_nodes.into())) } } }
+                div { dt { "In service" } dd { b { (number(ctx.counts(ctx.fleet.nodes_in_pool(name)).count(navarch_fleet::NodeState::is_in_service).into())) } } }
             }
         }
         div class="columns" {
@@ -72,16 +74,16 @@ pub(super) fn pool(ctx: &PageContext, pool: &Pool, by_topology: bool) -> Markup 
 fn actions(ctx: &PageContext, info: &navarch_proto::api::PoolInfo) -> Markup {
     let name = &info.name;
     let pause =
-        if info.paused { ("resume", "Resume the pool") } else { ("pause", "Pause the pool") };
+        if info.pool_paused { ("resume", "Resume the pool") } else { ("pause", "Pause the pool") };
     html! {
         section class="card" {
             header { h2 { "Actions" } }
-            (action_form(ctx, "scale", &pool_url(name), &html! {
+            @if !info.external { (action_form(ctx, "scale", &pool_url(name), &html! {
                 label { "Nodes" input type="number" name="nodes" required min=(info.min_nodes) max=(info.max_nodes) value=(info.target); }
                 label { "Reason" input name="reason" required maxlength="500" autocomplete="off" placeholder="Recorded in the event log"; }
                 label class="check" { input type="checkbox" name="sure" value="yes" required; " Yes, even if this terminates instances" }
                 button class="main" name="do" value="scale" { "Scale" }
-            }))
+            })) }
             (action_form(ctx, "pause-pool", &pool_url(name), &html! {
                 label { "Reason" input name="reason" required maxlength="500" autocomplete="off" placeholder="Recorded in the event log"; }
                 button name="do" value=(pause.0) { (pause.1) }
@@ -102,8 +104,8 @@ fn costs(ctx: &PageContext, name: &str) -> Markup {
         section class="card" id="costs" data-live {
             header { h2 { "Costs" } }
             dl class="facts" {
-                dt { "Per hour" } dd { (money(cost.dollars)) }
-                dt { "This month" } dd { (money(spent)) }
+                dt { "Per hour" } dd { @if cost.is_unknown() { "unknown" } @else { (money(cost.dollars)) } }
+                dt { "This month" } dd { @if cost.is_unknown() && spent <= 0.0 { "unknown" } @else { (money(spent)) } }
                 @if let Some(caveat) = cost.caveat() { dt { "Each sum here" } dd { (caveat) } }
                 @if let Some(spares) = &spares { dt { "Spares" } dd { (navarch_fleet::spares_summary(spares)) } }
                 @if let Some(budget) = budget {

@@ -36,7 +36,7 @@ pub(super) fn redundancy_line(group: &ListReplicasResponse) -> Markup {
     let class = (!redundancy.is_complete()).then_some(class);
     html! {
         span class=[class] { "Redundancy: " (untrusted(&redundancy.to_string())) "." }
-        @for problem in redundancy::problems(group) { " " span class="warn" { (untrusted(&problem)) "." } }
+        @for problem in redundancy::problems(group) { " " span class="warn" { (untrusted(&problem.text)) "." } }
         @if !group.timing_warning.is_empty() {
             " " span class="warn" { "Timings: " (untrusted(&group.timing_warning)) "." }
         }

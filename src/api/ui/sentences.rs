@@ -48,6 +48,11 @@ pub(super) fn capitalized(text: &str) -> String {
 /// Formats a stored reason as a sentence, with readable times and a final period. The first word is
 /// capitalized unless it may be a name.
 pub(super) fn sentence(reason: &str) -> String {
+    plain_sentence(&fault(reason).unwrap_or_else(|| reason.to_owned()))
+}
+
+/// Like [`sentence`], but does not shorten the description of a fault.
+pub(super) fn plain_sentence(text: &str) -> String {
     const OPENERS: [&str; 18] = [
         "spare",
         "command",
@@ -68,7 +73,6 @@ pub(super) fn sentence(reason: &str) -> String {
         "rule",
         "instance",
     ];
-    let text = fault(reason).unwrap_or_else(|| reason.to_owned());
     let word = |word: &str| {
         let bare = word.trim_end_matches([':', ';', ',', ')', '.']);
         let at = bare.parse().ok().filter(|_| bare.ends_with('Z'));

@@ -4,8 +4,7 @@
 use std::collections::BTreeMap;
 
 use maud::{Markup, html};
-use navarch_fleet::{FleetState, Instance, InstanceState, Node, SchedulingState};
-use navarch_proto::api::HealthStatus;
+use navarch_fleet::{FleetState, Instance, InstanceState, Node, NodeState};
 
 use super::{
     format::{in_query, number},
@@ -15,84 +14,49 @@ use super::{
 /// The maximum number of squares on a page. With more nodes, each square represents several.
 const MAX_SQUARES: usize = 4_000;
 
-/// The displayed state of a node. If several states apply, the first in this list wins.
+/// What a square stands for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Square {
-    Unhealthy,
-    Silent,
-    Degraded,
-    Draining,
-    Cordoned,
+    /// A node. An active one has its GPU utilization in steps of 25%, if that is known.
+    Node(NodeState, Option<u8>),
+    /// An instance that has no node yet.
     Booting,
-    Spare,
-    /// In service, with GPU utilization in steps of 25% if known.
-    Serving(Option<u8>),
 }
 
 impl Square {
     pub(super) fn of(node: &Node, ctx: &PageContext) -> Self {
-        if node.has_unhealthy_verdict() || node.health.latched {
-            return Self::Unhealthy;
-        }
-        if node.is_lost() || ctx.is_silent(node) {
-            return Self::Silent;
-        }
-        if node.health_status() == HealthStatus::Degraded {
-            return Self::Degraded;
-        }
-        match node.administrative {
-            SchedulingState::Draining(_) => Self::Draining,
-            SchedulingState::Cordoned if node.spare_since.is_some() => Self::Spare,
-            SchedulingState::Cordoned => Self::Cordoned,
-            SchedulingState::Active | SchedulingState::Terminated => {
-                Self::Serving(ctx.utilization(node).map(|percent| percent / 25))
-            }
-        }
+        let state = ctx.state(node);
+        let utilization = (state == NodeState::Active).then(|| ctx.utilization(node)).flatten();
+        Self::Node(state, utilization.map(|percent| percent / 25))
     }
 
     pub(super) fn letter(self) -> &'static str {
-        match self {
-            Self::Unhealthy => "x",
-            Self::Silent => "s",
-            Self::Degraded => "o",
-            Self::Draining => "h",
-            Self::Cordoned => "k",
-            Self::Booting => "n",
-            Self::Spare => "r",
-            Self::Serving(None) => "u",
-            Self::Serving(Some(0)) => "a",
-            Self::Serving(Some(1)) => "b",
-            Self::Serving(Some(2)) => "c",
-            Self::Serving(_) => "d",
+        let Self::Node(state, utilization) = self else { return "n" };
+        match (state, utilization) {
+            (NodeState::Unhealthy, _) => "x",
+            (NodeState::Lost | NodeState::Silent, _) => "s",
+            (NodeState::Degraded, _) => "o",
+            (NodeState::Draining | NodeState::Drained, _) => "h",
+            (NodeState::Cordoned | NodeState::NotReady | NodeState::Terminated, _) => "k",
+            (NodeState::Spare, _) => "r",
+            (NodeState::Active, None) => "u",
+            (NodeState::Active, Some(0)) => "a",
+            (NodeState::Active, Some(1)) => "b",
+            (NodeState::Active, Some(2)) => "c",
+            (NodeState::Active, Some(_)) => "d",
         }
     }
 
-    /// Returns the state's display name.
     pub(super) fn word(self) -> &'static str {
         match self {
-            Self::Unhealthy => "unhealthy",
-            Self::Silent => "silent",
-            Self::Degraded => "degraded",
-            Self::Draining => "draining",
-            Self::Cordoned => "cordoned",
+            Self::Node(state, _) => state.name(),
             Self::Booting => "booting",
-            Self::Spare => "spare",
-            Self::Serving(_) => "active",
         }
     }
 
-    /// Returns the name of a node's state, including `lost` and `drained`, which have no status
-    /// square of their own.
-    pub(super) fn word_for(self, node: &Node) -> &'static str {
-        match (self, node.administrative) {
-            (Self::Silent, _) if node.is_lost() => "lost",
-            (Self::Draining, SchedulingState::Draining(drain)) if drain.drained => "drained",
-            _ => self.word(),
-        }
-    }
-
+    /// Returns whether the node is out of service or degraded.
     pub(super) fn is_trouble(self) -> bool {
-        !matches!(self, Self::Serving(_) | Self::Booting | Self::Spare)
+        matches!(self, Self::Node(state, _) if state.is_out_of_service() || state == NodeState::Degraded)
     }
 
     /// Renders a single square for use within text.
@@ -164,9 +128,10 @@ mod tests {
     #[test]
     fn ui_fleet_map_groups_nodes_of_a_large_fleet_but_still_shows_an_unhealthy_one() {
         assert_eq!([1, 4_000, 4_001, 130_000].map(unit), [1, 1, 10, 100]);
-        let mut squares: Vec<_> =
-            (0..999).map(|one| (format!("n{one}"), Square::Serving(Some(3)))).collect();
-        squares.push(("sick".to_owned(), Square::Unhealthy));
+        let mut squares: Vec<_> = (0..999)
+            .map(|one| (format!("n{one}"), Square::Node(NodeState::Active, Some(3))))
+            .collect();
+        squares.push(("sick".to_owned(), Square::Node(NodeState::Unhealthy, None)));
         let band = band("z", &squares, 100).into_string();
         assert_eq!(band.matches("class=\"d\"").count(), 10);
         assert!(band.contains("title=\"1 unhealthy\""), "{band}");

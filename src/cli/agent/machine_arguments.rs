@@ -37,6 +37,10 @@ pub(crate) struct MachineArguments {
     /// /sys, or none with --fake-gpus]
     #[arg(long, value_name = "DIR")]
     sys_dir: Option<PathBuf>,
+    /// Path to the host's root directory, for an agent that runs in a container; the agent finds the
+    /// GPU driver there, and expects every GPU on the host's PCI bus
+    #[arg(long, value_name = "DIR")]
+    root_dir: Option<PathBuf>,
 }
 
 fn parse_check(text: &str) -> Result<(String, Diagnostic), String> {
@@ -78,6 +82,12 @@ impl MachineArguments {
                 path.display()
             ));
         }
+        if let Some(path) = self.root_dir.as_ref().filter(|path| !path.is_dir()) {
+            return Err(format!(
+                "--root-dir {} is not a directory; specify the mount point of the host's /",
+                path.display()
+            ));
+        }
         let mut checks = BTreeMap::new();
         for (name, program) in &self.checks {
             if checks.insert(name.clone(), program.clone()).is_some() {
@@ -96,7 +106,7 @@ impl MachineArguments {
     pub(crate) fn config(&self, node_id: String, invocation: &Invocation) -> AgentConfig {
         let gpus: Arc<dyn GpuSource> = match self.fake_gpus {
             Some(count) => Arc::new(FakeGpus::new(&node_id, usize::from(count))),
-            None => gpu::detect(&invocation.clock, &*invocation.spawner),
+            None => gpu::detect_in(self.root_dir.clone(), &invocation.clock, &*invocation.spawner),
         };
         AgentConfig {
             gpus,

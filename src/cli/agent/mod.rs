@@ -2,6 +2,7 @@
 
 mod check;
 mod machine_arguments;
+mod repair;
 
 use std::{env, path::PathBuf, sync::Arc, time::Duration};
 
@@ -11,7 +12,7 @@ use navarch_client::ClientOptions;
 use navarch_fleet::{NVLINK_LABEL, TOPOLOGY_LABEL, check_domain_name, check_path};
 use secrecy::SecretString;
 
-use self::{check::CheckArguments, machine_arguments::MachineArguments};
+use self::{check::CheckArguments, machine_arguments::MachineArguments, repair::RepairArguments};
 use super::{
     choices::parse_pair,
     duration,
@@ -67,7 +68,8 @@ pub(crate) struct AgentArguments {
     #[command(flatten)]
     machine: MachineArguments,
     /// Program or socket that run-diagnostic commands may invoke by this name; may be repeated. The
-    /// names `reset-gpu` and `reboot` enable those repairs
+    /// names `reset-gpu` and `reboot` enable those repairs, and `collect` adds its report to the
+    /// evidence of a fault
     #[arg(long = "diagnostic", value_name = "NAME=/PROGRAM ARG...", value_parser = Diagnostic::parse)]
     diagnostics: Vec<(String, Diagnostic)>,
     /// Time limit for a diagnostic, after which it is killed along with its child processes
@@ -77,6 +79,10 @@ pub(crate) struct AgentArguments {
     /// kept in memory only
     #[arg(long, value_name = "DIR")]
     state_dir: Option<PathBuf>,
+    /// Program that copies a fault's evidence archive off this machine and prints its URL; the
+    /// archive's path is appended to the arguments
+    #[arg(long, value_name = "/PROGRAM ARG...", requires = "state_dir", value_parser = parse_upload)]
+    evidence_upload: Option<Diagnostic>,
     /// Maximum number of health events to queue while reports fail; the least severe are dropped
     /// first
     #[arg(long, value_name = "N", default_value_t = OutboxBounds::default().events, value_parser = parse_events)]
@@ -101,6 +107,8 @@ enum AgentCommand {
     /// Check this machine once, without contacting the control plane; exits with 0 (OK), 1
     /// (warning), 2 (critical) or 3 (unknown)
     Check(CheckArguments),
+    /// Reset this machine's GPUs or reboot it at once, without a drain; a program for --diagnostic
+    Repair(RepairArguments),
 }
 
 /// Clouds whose interruption notices are supported.
@@ -113,14 +121,16 @@ enum NoticeCloud {
 }
 
 impl AgentArguments {
-    /// Returns whether the command runs the long-lived agent, rather than `navarch agent check`.
+    /// Returns whether the command runs the long-lived agent, rather than a subcommand.
     pub(crate) fn serves(&self) -> bool {
         self.command.is_none()
     }
 
     pub(crate) async fn run(mut self, invocation: &mut Invocation) -> Result<(), Failure> {
-        if let Some(AgentCommand::Check(check)) = self.command.take() {
-            return check.run(invocation).await;
+        match self.command.take() {
+            Some(AgentCommand::Check(check)) => return check.run(invocation).await,
+            Some(AgentCommand::Repair(repair)) => return repair.run(invocation),
+            None => {}
         }
         let options = self.machine.options().map_err(Failure::usage)?;
         let stop = signals::stop_on_signal(&invocation.spawner)?;
@@ -130,9 +140,12 @@ impl AgentArguments {
             let id = navarch_agent::machine_id(notices.as_ref(), &invocation.clock).await;
             self.node_id = Some(id.map_err(Failure::refused)?);
         }
+        let upload = self.evidence_upload.take();
         let config = self.into_config(invocation);
         let (clock, spawner) = (invocation.clock.clone(), Arc::clone(&invocation.spawner));
-        let mut agent = Agent::new(config, client, clock, spawner).with_machine_checks(options);
+        let mut agent = Agent::new(config, client, clock, spawner)
+            .with_machine_checks(options)
+            .with_evidence(upload);
         if let Some(source) = notices {
             agent = agent.with_notices(source);
         }
@@ -195,6 +208,10 @@ pub(crate) fn agent_token(invocation: &Invocation) -> Option<SecretString> {
         .filter(|token| !token.is_empty())
         .map(SecretString::from)
         .or_else(|| invocation.settings.token.clone())
+}
+
+fn parse_upload(text: &str) -> Result<Diagnostic, &'static str> {
+    text.parse().map_err(|_| "use an absolute path, followed by space-separated arguments")
 }
 
 fn parse_events(text: &str) -> Result<usize, String> {

@@ -6,6 +6,7 @@ mod count;
 mod credentials;
 mod faults;
 mod heartbeats;
+mod incidents;
 mod load;
 mod policy;
 mod reads;
@@ -39,6 +40,8 @@ pub(crate) enum BenchCommand {
     Controllers(controllers::ControllersArguments),
     /// Benchmark node secret verification, in process and without running replicas
     Credentials(credentials::CredentialsArguments),
+    /// Measure the reliability report and the size of a year of incidents, in process
+    Incidents(incidents::IncidentsArguments),
     /// Benchmark a health policy on each kind of event, and the most expensive allowed policies on
     /// a worst-case event
     Policy(policy::PolicyArguments),
@@ -47,7 +50,10 @@ pub(crate) enum BenchCommand {
 impl BenchCommand {
     /// Returns whether the benchmark runs without contacting a replica.
     pub(crate) fn offline(&self) -> bool {
-        matches!(self, Self::Controllers(_) | Self::Credentials(_) | Self::Policy(_))
+        matches!(
+            self,
+            Self::Controllers(_) | Self::Credentials(_) | Self::Incidents(_) | Self::Policy(_)
+        )
     }
 
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
@@ -60,6 +66,7 @@ impl BenchCommand {
             Self::Faults(arguments) => arguments.run(invocation).await,
             Self::Controllers(arguments) => arguments.run(invocation).await,
             Self::Credentials(arguments) => arguments.run(invocation),
+            Self::Incidents(arguments) => arguments.run(invocation),
             Self::Policy(arguments) => arguments.run(invocation),
         }
     }

@@ -12,7 +12,7 @@ use super::{
     duration,
     failure::Failure,
     invocation::Invocation,
-    output::{Record as _, message_value},
+    output::{Record as _, message, message_value, one_line_of},
 };
 
 /// `navarch breaker ...`
@@ -59,6 +59,10 @@ pub(crate) struct OverrideArguments {
     /// Force the breaker open, which pauses node loss detection and replacement
     #[arg(long)]
     open: bool,
+    /// Also force closed the other breakers that failures have opened for the same nodes, such as
+    /// those of a rack's pool and zone
+    #[arg(long, conflicts_with = "open")]
+    overlapping: bool,
     /// Reason to record in the event log
     #[arg(long)]
     reason: String,
@@ -105,7 +109,7 @@ impl BreakerCommand {
 }
 
 async fn force(arguments: OverrideArguments, invocation: &mut Invocation) -> Result<(), Failure> {
-    let OverrideArguments { target, duration, open, reason } = arguments;
+    let OverrideArguments { target, duration, open, overlapping, reason } = arguments;
     let what = format!("override the circuit breaker of {}", target.describe());
     let request = api::OverrideBreakerRequest {
         scope: target.scope.clone(),
@@ -114,7 +118,31 @@ async fn force(arguments: OverrideArguments, invocation: &mut Invocation) -> Res
         duration_ms: duration::millis(duration),
         reason,
     };
-    let answer = invocation.call::<OverrideBreaker>(&what, request).await?;
+    let answer = invocation.call::<OverrideBreaker>(&what, request.clone()).await?;
+    let level = navarch_fleet::Feature::Problems.level();
+    if overlapping
+        && answer.overlapping.is_empty()
+        && !crate::group::level::is_reached(level, invocation).await
+    {
+        message(
+            "warning: an older group does not report overlapping breakers; see `navarch breaker list`",
+        );
+    }
+    for other in answer.overlapping.into_iter().filter(|_| !open) {
+        let other = BreakerTarget { scope: other.scope, name: Some(other.name) };
+        let breaker = one_line_of(&format!("the circuit breaker of {}", other.describe()));
+        if !overlapping {
+            message(&format!("warning: {breaker} is still open; --overlapping overrides it too"));
+            continue;
+        }
+        let request = api::OverrideBreakerRequest {
+            name: other.name(),
+            scope: other.scope,
+            ..request.clone()
+        };
+        invocation.call::<OverrideBreaker>(&format!("override {breaker}"), request).await?;
+        message(&format!("{breaker} is forced closed"));
+    }
     let breaker = require_breaker(answer.breaker, &what)?;
     let until = breaker.override_until.map(|at| at.to_string()).unwrap_or_default();
     let effect = if open {

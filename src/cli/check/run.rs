@@ -37,8 +37,8 @@ pub(crate) struct RunArguments {
     /// Name of the check, from the pool's active_checks [default: the pool's only check]
     #[arg(long, value_name = "NAME")]
     check: Option<String>,
-    /// Only check this node; may be repeated [default: all nodes of the pool]
-    #[arg(long = "node", value_name = "ID")]
+    /// Only check this node or host list; may be repeated [default: all nodes of the pool]
+    #[arg(long = "node", value_name = "NODE")]
     node_ids: Vec<String>,
     /// Burn-in: repeat the check with different node pairs for this long, such as 4h [default: one
     /// pass]
@@ -64,7 +64,7 @@ impl RunArguments {
         let request = StartSweepRequest {
             pool: self.pool,
             check: self.check.unwrap_or_default(),
-            node_ids: self.node_ids,
+            node_ids: crate::node::resolve::many(&self.node_ids, invocation).await?,
             duration_ms: self.duration.map_or(0, duration::millis),
         };
         let interrupt = signals::stop_on_signal(&invocation.spawner)?;

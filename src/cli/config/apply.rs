@@ -127,7 +127,7 @@ fn print(
         let steps: Vec<_> = planned.map(|step| step.name.as_str()).collect();
         let verb = if dry_run { "would no longer be" } else { "is no longer" };
         message(&one_line_of(&format!(
-            "operation {} on node {} {verb} held back by observe mode ({}): {}",
+            "operation {} on node {} {verb} held back by the mode ({}): {}",
             one.id,
             one.node_id,
             steps.join(", "),

@@ -2,17 +2,17 @@
 
 pub(crate) mod rows;
 
-use std::{collections::BTreeMap, str::FromStr, time::Duration};
+use std::collections::BTreeMap;
 
 use clap::{Args, ValueEnum};
 use navarch_client::rpc::GetCosts;
 use navarch_proto::{api, timestamp::from_unix_ms};
 
 use super::{
-    duration,
     failure::Failure,
     invocation::Invocation,
     output::{Format, message, message_value},
+    time::Time,
 };
 
 /// The dimension that costs are grouped by.
@@ -33,38 +33,12 @@ pub(crate) struct CostArguments {
     /// Start of the period, such as `30d` or `2026-12-01`; uses whole UTC days, up to 13 months
     /// [default: the first day of this month]
     #[arg(long, value_name = "TIME")]
-    since: Option<Since>,
-}
-
-/// The start of the cost reporting period.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Since {
-    Ago(Duration),
-    /// Milliseconds since the Unix epoch.
-    Date(u64),
-}
-
-impl FromStr for Since {
-    type Err = String;
-
-    fn from_str(text: &str) -> Result<Self, String> {
-        if let Ok(ago) = duration::parse(text) {
-            return Ok(Self::Ago(ago));
-        }
-        let midnight = format!("{text}T00:00:00Z").parse::<jiff::Timestamp>().ok();
-        let ms = midnight.and_then(|time| u64::try_from(time.as_millisecond()).ok());
-        ms.map(Self::Date).ok_or_else(|| {
-            format!("`{text}` is not a duration such as 30d or a date such as 2026-12-01")
-        })
-    }
+    since: Option<Time>,
 }
 
 impl CostArguments {
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
-        let from_ms = self.since.map(|since| match since {
-            Since::Ago(ago) => invocation.clock.wall_ms().saturating_sub(duration::millis(ago)),
-            Since::Date(ms) => ms,
-        });
+        let from_ms = self.since.map(|since| since.unix_ms(invocation.clock.wall_ms()));
         let by = match self.by {
             By::Pool => api::CostGroup::Pool,
             By::Provider => api::CostGroup::Provider,
@@ -100,7 +74,8 @@ impl CostArguments {
         }
         if total.machines_without_price > 0 {
             message(&format!(
-                "{} machines have no price; set `prices` in their provider's configuration",
+                "{} machines have no price; set `prices` in their provider's configuration, or \
+                 `external.price_per_hour` in their pool",
                 total.machines_without_price
             ));
         }
@@ -134,12 +109,5 @@ mod tests {
             "active checks of c: 1.5 GPU-hours since the pool was created",
         ];
         assert_eq!(check_lines(&BTreeMap::from(used)), expected);
-    }
-
-    #[test]
-    fn since_flag_parses_durations_and_dates() {
-        assert_eq!("30d".parse(), Ok(Since::Ago(Duration::from_hours(720))));
-        assert_eq!("1970-01-02".parse(), Ok(Since::Date(86_400_000)));
-        assert!("soon".parse::<Since>().unwrap_err().contains("`soon`"));
     }
 }

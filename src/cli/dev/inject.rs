@@ -57,7 +57,11 @@ fn rack(node: &NodeInfo) -> &str {
 }
 
 impl InjectArguments {
-    pub(super) async fn run(self, plan: &Plan, invocation: &mut Invocation) -> Result<(), Failure> {
+    pub(super) async fn run(
+        mut self,
+        plan: &Plan,
+        invocation: &mut Invocation,
+    ) -> Result<(), Failure> {
         if self.code.is_some() && self.fault != Fault::Xid {
             return Err(Failure::usage("--code applies only to the fault `xid`; remove it"));
         }
@@ -77,6 +81,9 @@ impl InjectArguments {
                 ),
             )
             .help("start it with `navarch dev`"));
+        }
+        if let Some(name) = &mut self.node {
+            *name = crate::node::resolve::one(name, invocation).await?;
         }
         let (text, affected) = match self.fault {
             Fault::KillLeader => kill_leader(plan, invocation).await?,
@@ -152,7 +159,8 @@ impl InjectArguments {
             .map(rack)
             .filter(|rack| !rack.is_empty())
             .for_each(|rack| *sizes.entry(rack).or_default() += 1);
-        let active = nodes.iter().filter(|node| node.status() == NodeStatus::Active);
+        let active =
+            nodes.iter().filter(|node| navarch_fleet::NodeState::of_info(node).is_in_service());
         active
             .max_by_key(|node| sizes.get(rack(node)))
             .ok_or_else(|| missing("no simulated node is active".to_owned()))

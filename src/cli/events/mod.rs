@@ -17,6 +17,7 @@ use super::{
     duration,
     failure::{Failure, FailureKind},
     invocation::Invocation,
+    node::resolve,
     output::{Format, Record as _, age, message, message_value},
 };
 
@@ -39,7 +40,7 @@ pub(crate) struct EventsArguments {
     /// shows all retained events [default: the newest 100]
     #[arg(long, value_name = "DURATION|TIME|INDEX")]
     since: Option<Since>,
-    /// Only show events about this subject, such as node/n-1, pool/training or a bare ID
+    /// Only show events about this subject, such as node/n-1, pool/training, an ID or a host name
     #[arg(long, value_name = "ID")]
     subject: Option<String>,
     /// Only show events of this kind, such as node-lost
@@ -82,7 +83,7 @@ impl FromStr for Since {
 impl EventsArguments {
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
         let filter = ListEventsRequest {
-            subject: self.subject.unwrap_or_default(),
+            subject: resolve_subject(self.subject.unwrap_or_default(), invocation).await?,
             kind: self.kind.unwrap_or_default(),
             actor: self.actor.unwrap_or_default(),
             ..ListEventsRequest::default()
@@ -94,6 +95,22 @@ impl EventsArguments {
         }
         let events = reader.read(invocation).await?;
         invocation.printer.list(&events, "no events")
+    }
+}
+
+/// Replaces a host name or an address with its node's ID.
+async fn resolve_subject(subject: String, invocation: &Invocation) -> Result<String, Failure> {
+    if let Some(name) = subject.strip_prefix("node/") {
+        return Ok(format!("node/{}", resolve::one(name, invocation).await?));
+    }
+    if subject.is_empty() || subject.contains('/') {
+        return Ok(subject);
+    }
+    // A pool, an instance or a replica keeps its name if a host has it too.
+    let request = ListEventsRequest { subject: subject.clone(), limit: 1, ..Default::default() };
+    match invocation.call::<ListEvents>("read the event log", request).await?.events.is_empty() {
+        true => resolve::one(&subject, invocation).await,
+        false => Ok(subject),
     }
 }
 

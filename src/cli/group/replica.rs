@@ -90,7 +90,7 @@ async fn show_list(invocation: &mut Invocation) -> Result<(), Failure> {
     if matches!(invocation.printer.format(), Format::Table | Format::Wide) {
         invocation.printer.note(&format!("Redundancy: {}", redundancy_line(&group).text()));
         for problem in redundancy::problems(&group) {
-            invocation.printer.note(&problem);
+            invocation.printer.note(&problem.text);
         }
     }
     outcome

@@ -13,9 +13,9 @@ use crate::{
 pub(crate) enum GpuCommand {
     /// List quarantined GPUs; machines that contain one are rejected for a week
     List,
-    /// Show a GPU's incidents of the last 90 days, across all machines
+    /// Show the faults and repairs of a GPU across all machines, or of all GPUs of a node
     History {
-        /// GPU UUID, or a node ID to show the node's incidents that identify no GPU
+        /// GPU UUID, node ID or host name
         uuid: String,
     },
     /// Release a GPU from quarantine, after a repair or a false alarm
@@ -39,11 +39,12 @@ impl GpuCommand {
                 invocation.printer.list(&answer.gpus, "no quarantined GPUs")
             }
             Self::History { uuid } => {
+                let uuid = crate::node::resolve::one(&uuid, invocation).await?;
                 let what = format!("show the history of GPU {uuid}");
                 let request = api::GetGpuHistoryRequest { gpu: uuid.clone() };
                 let answer = invocation.call::<GetGpuHistory>(&what, request).await?;
-                invocation.printer.list(&answer.incidents, "no incidents in the last 90 days")?;
-                if !answer.node_id.is_empty() {
+                invocation.printer.list(&answer.incidents, "no incidents are recorded")?;
+                if !answer.node_id.is_empty() && answer.node_id != uuid {
                     message(&format!("GPU {uuid} is in node {}", answer.node_id));
                 }
                 if answer.quarantined_until.is_some() {

@@ -12,6 +12,7 @@ impl Record for GpuIncident {
         Column::always("Last"),
         Column::always("Count"),
         Column::always("Node"),
+        Column::always("GPU"),
         Column::always("Kind"),
         Column::always("Description"),
     ];
@@ -26,6 +27,7 @@ impl Record for GpuIncident {
             age::age(self.last_at.as_ref(), now_ms).into(),
             self.count.to_string().into(),
             self.node_id.as_str().into(),
+            self.gpu.as_str().into(),
             short(self.kind().as_str_name(), "GPU_INCIDENT_KIND").into(),
             self.text.as_str().into(),
         ]

@@ -22,7 +22,7 @@ pub(crate) enum CommandSubcommand {
     Send(SendArguments),
     /// List a node's commands, oldest first
     List {
-        /// Node ID
+        /// Node ID, host name or address
         node_id: String,
     },
 }
@@ -30,7 +30,7 @@ pub(crate) enum CommandSubcommand {
 /// `navarch command send NODE TYPE [k=v...]`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct SendArguments {
-    /// Node ID
+    /// Node ID, host name or address
     node_id: String,
     /// Type of command
     #[arg(value_enum, ignore_case = true)]
@@ -48,6 +48,7 @@ impl CommandSubcommand {
         match self {
             Self::Send(arguments) => send(arguments, invocation).await,
             Self::List { node_id } => {
+                let node_id = super::resolve::one(&node_id, invocation).await?;
                 let what = format!("list the commands of node {node_id}");
                 let empty = format!("no commands for node {node_id}");
                 let request = api::ListCommandsRequest { node_id };
@@ -60,7 +61,7 @@ impl CommandSubcommand {
 
 async fn send(arguments: SendArguments, invocation: &mut Invocation) -> Result<(), Failure> {
     let command_request = CommandRequest {
-        node_id: arguments.node_id,
+        node_id: super::resolve::one(&arguments.node_id, invocation).await?,
         kind: arguments.kind,
         parameters: choices::pairs(&arguments.parameters),
     };

@@ -7,8 +7,8 @@ use crate::{failure::Failure, invocation::Invocation};
 /// `navarch get ID`, or the kubectl-style `navarch get TYPE [NAME]`.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct GetArguments {
-    /// Node ID, or a resource type: nodes, instances, pools, replicas, gpus, breakers, events,
-    /// operations, rollouts or tokens; TYPE/NAME also works
+    /// Node ID, host name or address, or a resource type: nodes, instances, pools, replicas, gpus,
+    /// breakers, events, operations, rollouts or tokens; TYPE/NAME also works
     node_id: String,
     /// Name of the resource to show, if the first argument is a type
     name: Option<String>,
@@ -86,8 +86,9 @@ impl GetArguments {
 }
 
 /// Prints one node.
-pub(crate) async fn show(id: &str, invocation: &mut Invocation) -> Result<(), Failure> {
-    let node = fetch(invocation, id).await?;
+pub(crate) async fn show(name: &str, invocation: &mut Invocation) -> Result<(), Failure> {
+    let id = super::resolve::one(name, invocation).await?;
+    let node = fetch(invocation, &id).await?;
     invocation.printer.one(&node)
 }
 

@@ -1,13 +1,17 @@
-use clap::Args;
+use clap::{Args, builder::PossibleValuesParser};
 use navarch_client::rpc::ListNodes;
+use navarch_fleet::NodeState;
 use navarch_proto::api;
 
 use super::selector::Selectors;
-use crate::{choices::NodeStatusChoice, failure::Failure, invocation::Invocation};
+use crate::{choices::short, failure::Failure, invocation::Invocation};
 
 /// Maximum number of nodes per request. A page stays far below the response size limit, and a large
 /// fleet needs few requests.
 const PAGE_SIZE: u32 = 5_000;
+
+/// The name for all states that are out of service.
+const OUT_OF_SERVICE: &str = "out-of-service";
 
 /// `navarch list`
 #[derive(Clone, Debug, Args)]
@@ -18,9 +22,13 @@ pub(crate) struct ListArguments {
     /// Only list nodes in this region
     #[arg(long)]
     region: Option<String>,
-    /// Only list nodes with this status
-    #[arg(long, value_enum, ignore_case = true)]
-    status: Option<NodeStatusChoice>,
+    /// Only list nodes in one of these states, separated by commas
+    #[arg(long, value_parser = state_names(), ignore_case = true, value_delimiter = ',')]
+    state: Vec<String>,
+    /// Like --state, but also list nodes with this API status: `unhealthy` includes lost nodes,
+    /// `draining` drained and unhealthy ones, and `cordoned` spares
+    #[arg(long, value_parser = state_names(), ignore_case = true, conflicts_with = "state")]
+    status: Option<String>,
     /// Only list nodes in this pool
     #[arg(long)]
     pool: Option<String>,
@@ -33,10 +41,16 @@ pub(crate) struct ListArguments {
 
 impl ListArguments {
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
+        let is_wanted = |state: &&NodeState| match &self.status {
+            // The response then omits the active nodes, which are most.
+            Some(name) => **state != NodeState::Active || is_named(**state, name),
+            None => self.state.iter().any(|name| is_named(**state, name)),
+        };
+        let states: Vec<_> = NodeState::ALL.iter().filter(is_wanted).copied().collect();
         let request = api::ListNodesRequest {
             provider: self.provider.unwrap_or_default(),
             region: self.region.unwrap_or_default(),
-            status: self.status.map(api::NodeStatus::from).unwrap_or_default().into(),
+            states: states.iter().map(ToString::to_string).collect(),
             pool: self.pool.unwrap_or_default(),
             ..Default::default()
         };
@@ -45,15 +59,35 @@ impl ListArguments {
             invocation.printer.note(&format!("warning: {warning}"));
         }
         nodes.retain(|node| self.zone.as_ref().is_none_or(|zone| node.zone == *zone));
-        match self.status {
-            Some(NodeStatusChoice::Spare) => nodes.retain(|node| node.spare),
-            Some(NodeStatusChoice::Degraded) => {
-                nodes.retain(|node| node.health_status() == api::HealthStatus::Degraded)
-            }
-            _ => {}
-        }
+        // An older group ignores the states in the request.
+        nodes.retain(|node| states.is_empty() || states.contains(&NodeState::of_info(node)));
+        nodes.retain(|node| self.status.as_ref().is_none_or(|name| has_status(node, name)));
         invocation.printer.list(&nodes, "no nodes")
     }
+}
+
+fn state_names() -> PossibleValuesParser {
+    let names = NodeState::ALL.iter().rev().map(|state| state.name());
+    PossibleValuesParser::new(names.chain([OUT_OF_SERVICE]))
+}
+
+fn is_named(state: NodeState, name: &str) -> bool {
+    name.eq_ignore_ascii_case(state.name())
+        || (name.eq_ignore_ascii_case(OUT_OF_SERVICE) && state.is_out_of_service())
+}
+
+/// Returns whether `--status name` lists the node. Scripts rely on what the released values list.
+fn has_status(node: &api::NodeInfo, name: &str) -> bool {
+    let state = NodeState::of_info(node);
+    is_named(state, name)
+        || match name.to_lowercase().as_str() {
+            "active" => state.is_in_service(),
+            "spare" => node.spare,
+            "lost" => node.lost && state != NodeState::Terminated,
+            "unhealthy" => state == NodeState::Lost,
+            "degraded" => node.health_status() == api::HealthStatus::Degraded,
+            name => name == short(node.status().as_str_name(), "NODE_STATUS"),
+        }
 }
 
 /// Fetches all nodes that match `request`, following pagination.

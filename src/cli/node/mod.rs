@@ -6,7 +6,8 @@ pub(crate) mod cordon;
 pub(crate) mod get;
 pub(crate) mod issue;
 pub(crate) mod list;
-mod rows;
+pub(crate) mod resolve;
+pub(crate) mod rows;
 pub(crate) mod selection;
 pub(crate) mod selector;
 pub(crate) mod uncordon;
@@ -34,7 +35,7 @@ pub(crate) enum NodeCommand {
     /// Show a node (same as `navarch get`)
     #[command(alias = "status")]
     Get {
-        /// Node ID
+        /// Node ID, host name or address
         node_id: String,
     },
     /// Mark nodes as unschedulable (same as `navarch cordon`)
@@ -62,7 +63,7 @@ pub(crate) enum NodeCommand {
     /// not manage)
     #[command(visible_alias = "delete")]
     Forget {
-        /// Node ID
+        /// Node ID, host name or address
         node_id: String,
     },
 }
@@ -70,7 +71,7 @@ pub(crate) enum NodeCommand {
 /// `navarch node reset-secret`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct ResetSecretArguments {
-    /// Node ID
+    /// Node ID, host name or address
     node_id: String,
     /// Reason to record in the event log
     #[arg(long, default_value = "")]
@@ -88,9 +89,13 @@ impl NodeCommand {
             Self::Repair(arguments) => arguments.run(invocation).await,
             Self::Suspects { pool } => suspects(pool.unwrap_or_default(), invocation).await,
             Self::ResetSecret(arguments) | Self::Reset(arguments) => {
-                reset_secret(&arguments.node_id, arguments.reason, invocation).await
+                let node_id = resolve::one(&arguments.node_id, invocation).await?;
+                reset_secret(&node_id, arguments.reason, invocation).await
             }
-            Self::Forget { node_id } => forget(&node_id, invocation).await,
+            Self::Forget { node_id } => {
+                let node_id = resolve::one(&node_id, invocation).await?;
+                forget(&node_id, invocation).await
+            }
         }
     }
 }

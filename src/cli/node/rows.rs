@@ -1,3 +1,4 @@
+use navarch_fleet::NodeState;
 use navarch_proto::api::{
     DecidingEvent, GpuInfo, HealthStatus, NodeCondition, NodeHold, NodeInfo, NodeStatus,
 };
@@ -36,7 +37,7 @@ impl Record for NodeInfo {
         let metadata = self.metadata.clone().unwrap_or_default();
         vec![
             self.node_id.as_str().into(),
-            status(self),
+            state_cell(self),
             health(self),
             self.pool.as_str().into(),
             self.provider.as_str().into(),
@@ -99,40 +100,40 @@ impl Record for NodeInfo {
     }
 }
 
-fn status(node: &NodeInfo) -> Cell {
-    let name = match node.drained {
-        true => "drained".to_owned(),
-        false if node.spare && node.status() == NodeStatus::Cordoned => {
-            if !node.silent {
-                return "spare".into();
-            }
-            "spare".to_owned()
-        }
-        false => short(node.status().as_str_name(), "NODE_STATUS"),
+/// Returns the node's state, followed by the most important fact that the state hides.
+pub(crate) fn state_cell(node: &NodeInfo) -> Cell {
+    let state = NodeState::of_info(node);
+    let detail = match state {
+        NodeState::Unhealthy if node.lost => " (lost)",
+        NodeState::Unhealthy if node.silent => " (silent)",
+        NodeState::Cordoned if node.status() == NodeStatus::Active => " (in scheduler)",
+        _ if !state.is_failed() => "",
+        _ if node.drained => " (drained)",
+        _ if node.status() == NodeStatus::Draining => " (draining)",
+        _ if node.spare => " (spare)",
+        _ if node.status() == NodeStatus::Cordoned => " (cordoned)",
+        _ => "",
     };
-    let style = match node.status() {
-        NodeStatus::Active => CellStyle::Good,
-        NodeStatus::Cordoned | NodeStatus::Draining => CellStyle::Warning,
-        NodeStatus::Unhealthy => CellStyle::Bad,
-        NodeStatus::Terminated | NodeStatus::Unknown => CellStyle::Plain,
-    };
-    if node.lost {
-        return Cell::styled(format!("{name} (lost)"), style);
+    Cell::styled(format!("{state}{detail}"), state_style(state))
+}
+
+pub(crate) fn state_style(state: NodeState) -> CellStyle {
+    match state {
+        NodeState::Active => CellStyle::Good,
+        NodeState::Spare | NodeState::Terminated => CellStyle::Plain,
+        _ if state.is_failed() => CellStyle::Bad,
+        _ => CellStyle::Warning,
     }
-    if node.silent {
-        let style = if node.status() == NodeStatus::Active { CellStyle::Warning } else { style };
-        return Cell::styled(format!("{name} (silent)"), style);
-    }
-    if node.status() == NodeStatus::Active && !node.cordoned_in_scheduler.is_empty() {
-        return Cell::styled(format!("{name} (cordoned in scheduler)"), CellStyle::Warning);
-    }
-    Cell::styled(name, style)
 }
 
 /// Returns the Health cell. An uncleared fault, such as an XID error, overrides the latest report.
 fn health(node: &NodeInfo) -> Cell {
     let has_fault = !node.unhealthy_reasons.is_empty();
-    let status = if has_fault { HealthStatus::Unhealthy } else { node.health_status() };
+    let status = match NodeState::of_info(node) {
+        _ if has_fault => HealthStatus::Unhealthy,
+        NodeState::Silent => HealthStatus::Unknown,
+        _ => node.health_status(),
+    };
     let style = match status {
         HealthStatus::Healthy => CellStyle::Good,
         HealthStatus::Degraded => CellStyle::Warning,
@@ -213,13 +214,13 @@ mod tests {
             ..NodeInfo::default()
         };
         for (node, expected) in [
-            (silent(NodeStatus::Active), "active (silent)"),
-            (silent(NodeStatus::Cordoned), "cordoned (silent)"),
-            (silent(NodeStatus::Draining), "draining (silent)"),
-            (NodeInfo { spare: true, ..silent(NodeStatus::Cordoned) }, "spare (silent)"),
-            (NodeInfo { lost: true, ..silent(NodeStatus::Unhealthy) }, "unhealthy (lost)"),
+            (silent(NodeStatus::Active), "silent"),
+            (silent(NodeStatus::Cordoned), "silent (cordoned)"),
+            (silent(NodeStatus::Draining), "silent (draining)"),
+            (NodeInfo { spare: true, ..silent(NodeStatus::Cordoned) }, "silent (spare)"),
+            (NodeInfo { lost: true, ..silent(NodeStatus::Unhealthy) }, "lost"),
         ] {
-            assert_eq!(status(&node).text(), expected);
+            assert_eq!(state_cell(&node).text(), expected);
         }
     }
 }

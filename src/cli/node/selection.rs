@@ -1,14 +1,14 @@
 use clap::Args;
 use navarch_proto::api::{self, NodeStatus};
 
-use super::selector::Selectors;
+use super::{resolve, selector::Selectors};
 use crate::{failure::Failure, invocation::Invocation};
 
-/// Selects a command's target nodes by ID, pool or label.
+/// Selects a command's target nodes by name, pool or label.
 #[derive(Clone, Debug, Args)]
 pub(crate) struct NodeSelection {
-    /// Node IDs
-    #[arg(value_name = "NODE_ID", conflicts_with = "labels")]
+    /// Node IDs, host names, addresses, or host lists such as 'gpu-[01-16]'
+    #[arg(value_name = "NODE", conflicts_with = "labels")]
     node_ids: Vec<String>,
     /// Select all nodes in this pool
     #[arg(long, value_name = "NAME", conflicts_with = "node_ids")]
@@ -33,7 +33,7 @@ impl NodeSelection {
             return Ok((self.matching(invocation, |_| true).await?, Vec::new()));
         }
         let (mut nodes, mut failures) = (Vec::new(), Vec::new());
-        for id in &self.node_ids {
+        for id in &resolve::many(&self.node_ids, invocation).await? {
             match super::get::fetch(invocation, id).await {
                 Ok(node) => nodes.push(node),
                 Err(failure) => failures.push(failure),
@@ -50,7 +50,7 @@ impl NodeSelection {
         is_eligible: impl Fn(&navarch_proto::api::NodeInfo) -> bool,
     ) -> Result<Vec<String>, Failure> {
         if !self.node_ids.is_empty() {
-            return Ok(self.node_ids.clone());
+            return resolve::many(&self.node_ids, invocation).await;
         }
         let nodes = self.matching(invocation, is_eligible).await?;
         Ok(nodes.into_iter().map(|node| node.node_id).collect())

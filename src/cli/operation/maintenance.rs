@@ -1,4 +1,4 @@
-//! Output about nodes in maintenance and blocked operations.
+//! Output about nodes in maintenance.
 
 use navarch_fleet::LIFECYCLE_LEVEL;
 use navarch_proto::api::{GetFleetStatusResponse, MaintenanceInfo};
@@ -28,25 +28,18 @@ pub(crate) async fn note(count: usize, invocation: &Invocation) {
     }
 }
 
-/// Returns the status lines for blocked operations, rollouts, and maintenance that has lasted over a
-/// day.
+/// Returns the status lines for rollouts, and for maintenance that has lasted over a day.
 pub(crate) fn lines(fleet: &GetFleetStatusResponse, now_ms: u64) -> Vec<(&'static str, Cell)> {
     let more = |count: u32, listed: usize| {
         Some((count as usize).saturating_sub(listed)).filter(|more| *more > 0)
     };
-    let blocked = fleet
-        .blocked_operations
-        .iter()
-        .map(|one| format!("{} on node {} at {}: {}", one.id, one.node_id, one.step, one.message));
-    let unlisted = more(fleet.blocked_operation_count, fleet.blocked_operations.len());
-    let blocked =
-        blocked.chain(unlisted.map(|more| format!("{more} more; see `navarch operation list`")));
     let held = fleet.long_maintenance.iter().map(|one| held(one, now_ms));
     let unlisted = more(fleet.long_maintenance_count, fleet.long_maintenance.len());
     let held = held.chain(unlisted.map(|more| format!("{more} more nodes for over 24h")));
-    let blocked = blocked.map(|text| ("Blocked", Cell::styled(text, CellStyle::Bad)));
-    blocked
-        .chain(fleet.rollouts.iter().map(|one| ("Rollout", crate::rollout::rows::line(one))))
+    fleet
+        .rollouts
+        .iter()
+        .map(|one| ("Rollout", crate::rollout::rows::line(one)))
         .chain(held.map(|text| ("Maintenance", Cell::styled(text, CellStyle::Warning))))
         .collect()
 }

@@ -93,7 +93,7 @@ async fn list(arguments: ListArguments, invocation: &mut Invocation) -> Result<(
     let client = invocation.client()?;
     let mut request = api::ListOperationsRequest {
         pool: arguments.pool.unwrap_or_default(),
-        node_id: arguments.node.unwrap_or_default(),
+        node_id: crate::node::resolve::one(&arguments.node.unwrap_or_default(), invocation).await?,
         all: arguments.all,
         page_size: PAGE_SIZE,
         page_token: String::new(),

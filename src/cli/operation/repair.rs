@@ -139,7 +139,8 @@ impl RepairArguments {
         }
         let (nodes, mut failures) = self.nodes.read(invocation).await?;
         let id = |node: &api::NodeInfo| node.node_id.clone();
-        let (serving, out): (Vec<_>, Vec<_>) = nodes.iter().partition(|node| is_in_service(node));
+        let (serving, out): (Vec<_>, Vec<_>) =
+            nodes.iter().partition(|node| is_free_of_holds(node));
         if self.max_unavailable.is_some() {
             level::require(LIFECYCLE_LEVEL, "--max-unavailable", invocation).await?;
         }
@@ -206,7 +207,7 @@ impl RepairArguments {
 }
 
 /// Returns whether a repair would take the node out of service. A spare counts as in service.
-fn is_in_service(node: &api::NodeInfo) -> bool {
+fn is_free_of_holds(node: &api::NodeInfo) -> bool {
     matches!(node.status(), api::NodeStatus::Active | api::NodeStatus::Cordoned)
         && node.holds.iter().all(|hold| hold.owner == "spare")
 }

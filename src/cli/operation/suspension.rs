@@ -18,8 +18,10 @@ impl Suspension {
     /// Reads why the replica group has stopped acting on the fleet. Returns `None` if it has not
     /// stopped, or if its status cannot be read.
     pub(crate) async fn read(invocation: &Invocation) -> Option<Self> {
-        let request = api::GetFleetStatusRequest::default();
-        let status = invocation.call::<GetFleetStatus>("read the status", request).await.ok()?;
+        Self::of(&status(invocation).await?)
+    }
+
+    fn of(status: &api::GetFleetStatusResponse) -> Option<Self> {
         if !status.superseded.is_empty() {
             let cause = "a group that was restored from a snapshot has taken over the fleet";
             return Some(Self {
@@ -27,16 +29,29 @@ impl Suspension {
                 end: "send the command to the restored replica group with --server",
             });
         }
-        status.adopt_mode.map(|_| Self {
+        status.adopt_mode.as_ref().map(|_| Self {
             cause: "the fleet is in adopt mode after a snapshot restore",
             end: "`navarch snapshot end-adoption` ends that mode",
         })
     }
 }
 
+async fn status(invocation: &Invocation) -> Option<api::GetFleetStatusResponse> {
+    let request = api::GetFleetStatusRequest::default();
+    invocation.call::<GetFleetStatus>("read the status", request).await.ok()
+}
+
 /// Warns on stderr if a cordon, drain or uncordon is recorded but cannot reach a scheduler.
 pub(crate) async fn warn(invocation: &Invocation) {
-    if let Some(Suspension { cause, end }) = Suspension::read(invocation).await {
+    let Some(status) = status(invocation).await else { return };
+    for one in status
+        .problems
+        .iter()
+        .filter(|one| one.kind == navarch_fleet::ProblemKind::Scheduler.name())
+    {
+        message(&crate::output::one_line_of(&format!("warning: {}: {}", one.subject, one.text)));
+    }
+    if let Some(Suspension { cause, end }) = Suspension::of(&status) {
         message(&format!(
             "warning: this change is not applied in Slurm or Kubernetes now, because {cause}; \
              {end}. A webhook may still be called"

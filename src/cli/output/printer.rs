@@ -117,8 +117,8 @@ impl Printer {
             }
             Format::Name if self.is_csv => {
                 let now_ms = self.clock.wall_ms();
-                self.line(&csv::line(R::COLUMNS.iter().map(|column| column.header)))?;
-                let mut rows = records.iter().map(|record| record.cells(now_ms));
+                self.line(&csv::line(R::csv_headers()))?;
+                let mut rows = records.iter().map(|record| record.csv(now_ms));
                 rows.try_for_each(|row| self.line(&csv::line(row.iter().map(table::Cell::text))))
             }
             Format::Name => records.iter().try_for_each(|record| self.line(&record.name())),

@@ -15,6 +15,16 @@ pub(crate) trait Record: Message {
     /// Returns one cell per column. Ages are computed from the wall-clock time `now_ms`.
     fn cells(&self, now_ms: u64) -> Vec<Cell>;
 
+    /// Returns one cell for each of [`Record::csv_headers`].
+    fn csv(&self, now_ms: u64) -> Vec<Cell> {
+        self.cells(now_ms)
+    }
+
+    /// Returns the first line of CSV output.
+    fn csv_headers() -> Vec<&'static str> {
+        Self::COLUMNS.iter().map(|column| column.header).collect()
+    }
+
     /// Returns the labels and values for the record's detail view.
     fn details(&self, now_ms: u64) -> Vec<(&'static str, Cell)> {
         Self::COLUMNS.iter().map(|column| column.header).zip(self.cells(now_ms)).collect()

@@ -16,6 +16,7 @@ use super::{
     group::level,
     invocation::Invocation,
     output::{Record as _, counted, message_value},
+    pause::PauseArguments,
 };
 
 /// `navarch pool ...`
@@ -34,12 +35,8 @@ pub(crate) enum PoolCommand {
     Pause {
         /// Pool name
         name: String,
-        /// Reason to record in the event log
-        #[arg(long, default_value = "")]
-        reason: String,
-        /// Resume automatically after this duration [default: stay paused until resumed]
-        #[arg(long = "for", value_parser = duration::parse_positive, value_name = "DURATION")]
-        duration: Option<Duration>,
+        #[command(flatten)]
+        flags: PauseArguments,
     },
     /// Resume a paused pool
     Resume {
@@ -114,7 +111,7 @@ impl PoolCommand {
                 invocation.printer.one(&pool)
             }
             Self::Scale(arguments) => scale(arguments, invocation).await,
-            Self::Pause { name, reason, duration } => {
+            Self::Pause { name, flags: PauseArguments { reason, duration } } => {
                 if duration.is_some() {
                     level::require(1, "`pool pause --for`", invocation).await?;
                 }
@@ -198,8 +195,7 @@ fn scaled(
 }
 
 async fn pause(request: api::PausePoolRequest, invocation: &mut Invocation) -> Result<(), Failure> {
-    let (verb, done) =
-        if request.paused { ("pause", "is paused") } else { ("resume", "is resumed") };
+    let verb = if request.paused { "pause" } else { "resume" };
     let name = request.name.clone();
     let what = format!("{verb} pool {name}");
     let answer = invocation.call::<PausePool>(&what, request).await;
@@ -210,7 +206,13 @@ async fn pause(request: api::PausePoolRequest, invocation: &mut Invocation) -> R
         invocation.printer.warn(warning);
     }
     let until = pool.paused_until.map(|until| format!(" until {until}")).unwrap_or_default();
-    invocation.printer.result(&format!("pool {} {done}{until}", pool.name), &pool.name, &value)
+    let state = match (pool.fleet_paused, pool.pool_paused) {
+        (true, true) => "is paused, and so is the whole fleet".to_owned(),
+        (true, false) => "is still paused with the whole fleet; run `navarch resume`".to_owned(),
+        _ if pool.paused => format!("is paused{until}"),
+        _ => "is resumed".to_owned(),
+    };
+    invocation.printer.result(&format!("pool {} {state}", pool.name), &pool.name, &value)
 }
 
 async fn retry(name: String, reason: String, invocation: &mut Invocation) -> Result<(), Failure> {
@@ -229,6 +231,7 @@ fn retried(pool: &api::PoolInfo) -> String {
     let name = &pool.name;
     let wanted = pool.target + pool.spares.map_or(0, |spares| spares.wanted);
     let outlook = match wanted.saturating_sub(pool.size) {
+        _ if pool.fleet_paused => "the fleet is paused; run `navarch resume`".to_owned(),
         _ if pool.paused => format!("it is paused; run `navarch pool resume {name}`"),
         0 if pool.autoscaler == "demand" => {
             "the autoscaler will check again whether waiting jobs need more machines".to_owned()

@@ -11,6 +11,7 @@ impl Record for PoolInfo {
         Column::always("Size"),
         Column::always("Running"),
         Column::always("Healthy"),
+        Column::always("In service"),
         Column::always("Min"),
         Column::always("Max"),
         Column::wide("Provisioning"),
@@ -31,17 +32,19 @@ impl Record for PoolInfo {
     }
 
     fn cells(&self, now_ms: u64) -> Vec<Cell> {
+        let limit = |count: u32| if self.external { "-".to_owned() } else { count.to_string() };
         vec![
             self.name.as_str().into(),
-            self.target.to_string().into(),
+            limit(self.target).into(),
             styled(
                 self.size,
                 self.size == self.target + self.spares.map_or(0, |spares| spares.wanted),
             ),
             styled(self.running, self.running >= self.target),
             styled(self.healthy_nodes, self.healthy_nodes >= self.target),
-            self.min_nodes.to_string().into(),
-            self.max_nodes.to_string().into(),
+            self.in_service.map_or("".into(), |count| styled(count, count >= self.target)),
+            limit(self.min_nodes).into(),
+            limit(self.max_nodes).into(),
             self.provisioning.to_string().into(),
             self.pending_registration.to_string().into(),
             self.terminating.to_string().into(),
@@ -81,13 +84,18 @@ fn note(pool: &PoolInfo, now_ms: u64) -> Cell {
     if pool.paused {
         let until = pool.paused_until.as_ref();
         let left = until.map(|_| format!(", for another {}", age::ahead(until, now_ms)));
-        let text = format!("paused by an operator{}", left.unwrap_or_default());
+        let how = match (pool.fleet_paused, pool.pool_paused) {
+            (true, true) => "separately and with the fleet",
+            (true, false) => "with the fleet",
+            (false, _) => "by an operator",
+        };
+        let text = format!("paused {how}{}", left.unwrap_or_default());
         return Cell::styled(text, CellStyle::Warning);
     }
     if !pool.held_reason.is_empty() {
         return Cell::styled(format!("held: {}", pool.held_reason), CellStyle::Bad);
     }
-    if !pool.replacement_held.is_empty() {
+    if !pool.replacement_held.is_empty() && (!pool.external || pool.mode == "repair") {
         let text = format!("replacement held: {}", pool.replacement_held);
         return Cell::styled(text, CellStyle::Warning);
     }
@@ -102,6 +110,8 @@ fn note(pool: &PoolInfo, now_ms: u64) -> Cell {
         true => pool.reason.clone(),
         false => format!("{} (for {})", pool.demand, age::age(pool.demand_since.as_ref(), now_ms)),
     };
+    let is_limited = !pool.external && matches!(pool.mode.as_str(), "observe" | "cordon");
+    let reason = if is_limited { format!("{reason}; in {} mode", pool.mode) } else { reason };
     if pool.drifted > 0 {
         let differ = if pool.drifted == 1 { "machine differs" } else { "machines differ" };
         let text = format!("{reason}; {} {differ} from the pool's configuration", pool.drifted);

@@ -45,6 +45,9 @@ impl Record for RolloutInfo {
         pairs.push(("Max unavailable", unavailable.unwrap_or_else(|| limit.to_string()).into()));
         pairs.extend(self.max_surge.map(|surge| ("Max surge", surge.to_string().into())));
         pairs.push(("Max failures", self.max_failures.to_string().into()));
+        if !self.expected_driver.is_empty() {
+            pairs.push(("Expected driver", self.expected_driver.as_str().into()));
+        }
         if self.drain_deadline_ms > 0 {
             pairs.push(("Drain deadline", format_millis(self.drain_deadline_ms).into()));
         }

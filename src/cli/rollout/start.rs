@@ -14,7 +14,7 @@ use crate::{
     duration,
     failure::Failure,
     invocation::Invocation,
-    node::selector::Selectors,
+    node::{resolve, selector::Selectors},
     output::{
         Cell, CellStyle, Column, Format, Record as _, Screen, age::humanize, counted, message,
         message_value, render, render_pairs,
@@ -34,8 +34,8 @@ const COLUMNS: &[Column] = &[
 /// `navarch rollout start`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct StartArguments {
-    /// Node IDs
-    #[arg(value_name = "NODE_ID")]
+    /// Node IDs, host names, addresses, or host lists such as 'gpu-[01-16]'
+    #[arg(value_name = "NODE")]
     node_ids: Vec<String>,
     /// Select the nodes in this pool
     #[arg(long, value_name = "NAME")]
@@ -55,6 +55,10 @@ pub(crate) struct StartArguments {
     /// With --action run:NAME: reboot each machine after the program has run
     #[arg(long, value_parser = ["reboot"])]
     then: Option<String>,
+    /// Fail a node unless it, or its replacement, has this GPU driver after the action, such as
+    /// 580.65.06 or '580.*'
+    #[arg(long, value_name = "VERSION", value_parser = clap::builder::NonEmptyStringValueParser::new())]
+    expect_driver: Option<String>,
     /// Maximum number of nodes in the selected pools that may be out of service for any reason
     /// [default: 10%]
     #[arg(long, value_name = "N|N%", value_parser = parse_unavailable)]
@@ -104,8 +108,13 @@ fn parse_window(text: &str) -> Result<String, String> {
 impl StartArguments {
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
         let (Confirmation { dry_run, yes }, watch) = (self.confirmation, self.watch);
+        if self.expect_driver.is_some() {
+            let level = navarch_fleet::Feature::ExpectedDriver.level();
+            crate::group::level::require(level, "--expect-driver", invocation).await?;
+        }
         let selectors = self.selectors.clone();
         let mut request = self.request();
+        request.node_ids = resolve::many(&request.node_ids, invocation).await?;
         select(&mut request, &selectors, invocation).await?;
         let (screen, format) = (invocation.printer.screen(), invocation.printer.format());
         if dry_run {
@@ -158,6 +167,7 @@ impl StartArguments {
             drifted: self.drifted,
             action: self.action,
             then_reboot: self.then.is_some(),
+            expected_driver: self.expect_driver.unwrap_or_default(),
             max_unavailable: self.max_unavailable.unwrap_or_default(),
             max_surge: self.max_surge.unwrap_or_default(),
             max_failures: self.max_failures.unwrap_or(0),

@@ -40,7 +40,10 @@ impl Kind {
 
 impl ExplainArguments {
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
-        let (kind, name) = (self.kind.as_str(), self.name);
+        let (kind, mut name) = (self.kind.as_str(), self.name);
+        if matches!(self.kind, Kind::Node) {
+            name = crate::node::resolve::one(&name, invocation).await?;
+        }
         let subject = format!("{kind}/{name}");
         let request = api::ExplainRequest { subject: subject.clone() };
         let what = format!("explain {kind} {name}");

@@ -2,6 +2,7 @@
 
 pub(crate) mod explain;
 pub(crate) mod overview;
+mod problems;
 mod quit_key;
 pub(crate) mod top;
 
@@ -70,7 +71,10 @@ pub(crate) async fn fetch_overview(
         client.call::<GetFleetStatus>(api::GetFleetStatusRequest::default(), options),
         replica::fetch(client, options),
     );
-    Ok(Overview { fleet: fleet.map_err(failed)?.message, group: replicas.map_err(failed)? })
+    let mut overview =
+        Overview { fleet: fleet.map_err(failed)?.message, group: replicas.map_err(failed)? };
+    problems::complete(&mut overview);
+    Ok(overview)
 }
 
 /// Fetches the status, and repeats that until the timeout while the group has no working leader. An

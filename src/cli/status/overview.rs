@@ -1,8 +1,9 @@
 use std::collections::{BTreeSet, HashMap};
 
-use navarch_api::redundancy::{Outlook, Redundancy, problems};
+use navarch_api::redundancy::{Outlook, Redundancy};
 use navarch_proto::api::{self, ControllerReport, ReplicaInfo};
 
+use super::problems;
 use crate::{
     choices::short,
     failure::{Failure, FailureKind},
@@ -62,28 +63,12 @@ impl Overview {
     pub(crate) fn render(&self, now_ms: u64, wide: bool, screen: Screen) -> String {
         let summary = [self.summary(now_ms), maintenance::lines(&self.fleet, now_ms)].concat();
         let mut parts = vec![render_pairs(&summary, screen)];
+        parts.extend(problems::list(&self.fleet, now_ms, wide, screen));
         parts.extend(section(&self.group.replicas, now_ms, wide, screen));
         parts.extend(section(&self.fleet.pools, now_ms, wide, screen));
         parts.extend(controllers(&self.fleet.controllers, now_ms, wide, screen));
-        if !self.fleet.unhealthy_nodes.is_empty() {
-            parts.push("Nodes that need attention".to_owned());
-            parts.extend(section(&self.fleet.unhealthy_nodes, now_ms, wide, screen));
-            // The reasons why nodes are unhealthy get their own list, except with `-o wide`, whose
-            // table has a column for them.
-            parts.extend(self.causes(screen).filter(|_| !wide));
-        }
+        parts.extend(problems::out_of_service(&self.fleet, screen));
         parts.join("\n\n")
-    }
-
-    /// Returns why the first few unhealthy nodes are unhealthy.
-    fn causes(&self, screen: Screen) -> Option<String> {
-        let nodes = self.fleet.unhealthy_nodes.iter();
-        let nodes = nodes.filter(|node| !node.health_rule.is_empty() && !node.reason.is_empty());
-        let causes: Vec<_> = nodes
-            .take(5)
-            .map(|node| (node.node_id.as_str(), Cell::from(node.reason.as_str())))
-            .collect();
-        (!causes.is_empty()).then(|| render_pairs(&causes, screen))
     }
 
     fn summary(&self, now_ms: u64) -> Vec<(&'static str, Cell)> {
@@ -92,6 +77,7 @@ impl Overview {
             ("Leader", self.leader_line()),
             ("Voters", self.voters_line()),
             ("Redundancy", redundancy_line(&self.group)),
+            ("Problems", problems::summary(fleet)),
             ("Nodes", node_counts(fleet).into()),
             ("Instances", counts(&fleet.instances_by_state, "INSTANCE_STATE").into()),
             ("Breakers", breakers(&fleet.breakers)),
@@ -107,9 +93,7 @@ impl Overview {
             pairs.push(("Timings", Cell::styled(warning, CellStyle::Warning)));
         }
         for (label, warnings) in [
-            ("Replicas", &problems(&self.group)),
             ("Clocks", &self.group.clock_warnings),
-            ("Providers", &fleet.provider_warnings),
             ("Costs", &fleet.cost_warnings),
             ("Security", &fleet.weaknesses),
         ] {
@@ -117,20 +101,18 @@ impl Overview {
                 pairs.push((label, Cell::styled(warning.clone(), CellStyle::Warning)));
             }
         }
-        if !fleet.duplicate_node_ids.is_empty() {
-            let text = format!(
-                "{}: a second machine tried to register with this ID and was rejected; give each \
-                 machine a unique --node-id",
-                fleet.duplicate_node_ids.join(", ")
-            );
-            pairs.push(("Duplicate ids", Cell::styled(text, CellStyle::Bad)));
-        }
         if let Some(status) = &fleet.backup {
             pairs.push(("Backup", backup::line(status, now_ms)));
         }
-        if !fleet.failing_rules.is_empty() {
+        // A policy that only the responding replica cannot load is not in the list of problems.
+        let is_listed =
+            |one: &api::ProblemInfo| one.kind == navarch_fleet::ProblemKind::HealthRule.name();
+        if !fleet.failing_rules.is_empty() && !fleet.problems.iter().any(is_listed) {
             let cell = Cell::styled(fleet.failing_rules.join("; "), CellStyle::Bad);
             pairs.push(("Failing rules", cell));
+        }
+        if let Some(pause) = &fleet.pause {
+            pairs.insert(0, crate::pause::line(pause, now_ms));
         }
         if !fleet.superseded.is_empty() {
             pairs.insert(0, ("Stopped", Cell::styled(fleet.superseded.as_str(), CellStyle::Bad)));
@@ -198,9 +180,11 @@ fn style(redundancy: Redundancy<'_>) -> CellStyle {
     }
 }
 
-/// Formats the node counts. Drained nodes are shown separately, although their API status is still
-/// `draining`.
+/// Formats the node counts. An older group reports only the statuses of the API.
 pub(crate) fn node_counts(fleet: &api::GetFleetStatusResponse) -> String {
+    if let Some(counts) = problems::states(fleet) {
+        return counts.to_string();
+    }
     let mut nodes = fleet.nodes_by_status.clone();
     if let Some(draining) = nodes.get_mut(api::NodeStatus::Draining.as_str_name()) {
         *draining = draining.saturating_sub(fleet.drained_nodes);

@@ -136,3 +136,18 @@ fn status_counts_drained_nodes_separately_from_draining_nodes() {
         assert!(text.contains(expected), "{text}");
     }
 }
+
+#[test]
+fn status_of_an_older_group_lists_the_problems_that_it_reports_and_never_says_none() {
+    let mut overview = Overview::default();
+    problems::complete(&mut overview);
+    assert!(
+        overview.render(0, false, Screen::default()).contains("Problems:   unknown (the group")
+    );
+    overview.fleet.provider_warnings = vec!["a call failed".to_owned(); 12];
+    problems::complete(&mut overview);
+    let text = overview.render(0, false, Screen::default());
+    for part in ["12 or more", "provider: a call failed\n  next: navarch", "\nand 2 more"] {
+        assert!(text.contains(part), "{part} is missing in\n{text}");
+    }
+}

@@ -1,18 +1,20 @@
 use std::{collections::HashMap, time::Duration};
 
 use clap::Args;
-use navarch_client::{
-    CallOptions, Client,
-    rpc::{GetCosts, ListNodes, ListPools},
-};
+use navarch_api::node_counts::NodeCounts;
+use navarch_client::{CallOptions, Client, rpc::GetCosts};
+use navarch_fleet::NodeState;
 use navarch_proto::api;
 
-use super::overview::redundancy_line;
+use super::{
+    fetch_overview,
+    overview::{Overview, node_counts, redundancy_line},
+    problems,
+};
 use crate::{
     cost::rows::cost_amount,
     duration,
     failure::Failure,
-    group::replica,
     invocation::Invocation,
     output::{CLEAR, Cell, Column, message, render, render_pairs},
     signals,
@@ -21,21 +23,13 @@ use crate::{
 const POOLS: [Column; 8] = [
     Column::always("Pool"),
     Column::always("Machines"),
-    Column::always("Active"),
-    Column::always("Healthy"),
+    Column::always("In service"),
+    Column::always("Out of service"),
     Column::always("Cost per hour"),
     Column::always("This month"),
     Column::always("Reason"),
     Column::wide("Held"),
 ];
-const NODES: [Column; 4] = [
-    Column::always("Node"),
-    Column::always("Pool"),
-    Column::always("Status"),
-    Column::always("Reason"),
-];
-/// Maximum number of nodes to list.
-const MAX_NODES: usize = 15;
 
 /// `navarch top`
 #[derive(Clone, Debug, Args)]
@@ -87,21 +81,16 @@ impl TopArguments {
 async fn render_screen(client: &Client, invocation: &Invocation) -> Result<String, Failure> {
     const WHAT: &str = "read the fleet status";
     let options = CallOptions { prefer_leader: true, ..invocation.call_options() };
-    let group = async {
-        replica::fetch(client, &options).await.map_err(|error| Failure::from_call(WHAT, &error))
-    };
-    let (pools, costs, nodes, group) = tokio::try_join!(
-        invocation.call_on::<ListPools>(client, WHAT, api::ListPoolsRequest {}),
+    let (Overview { mut fleet, group }, costs) = tokio::try_join!(
+        fetch_overview(client, &options),
         invocation.call_on::<GetCosts>(client, WHAT, api::GetCostsRequest::default()),
-        invocation.call_on::<ListNodes>(client, WHAT, api::ListNodesRequest::default()),
-        group,
     )?;
+    if fleet.nodes_by_state.is_empty() {
+        let nodes = crate::node::list::nodes(api::ListNodesRequest::default(), invocation).await?;
+        count_states(&mut fleet, &nodes);
+    }
     let screen = invocation.printer.screen();
     let costs_of: HashMap<_, _> = costs.costs.iter().map(|one| (one.name.as_str(), one)).collect();
-    let mut active = HashMap::<_, usize>::new();
-    for node in nodes.nodes.iter().filter(|node| node.status() == api::NodeStatus::Active) {
-        *active.entry(&node.pool).or_default() += 1;
-    }
     let pool = |pool: &api::PoolInfo| -> Vec<Cell> {
         let cost = costs_of.get(pool.name.as_str());
         let why = if pool.held_reason.is_empty() { &pool.reason } else { &pool.held_reason };
@@ -109,8 +98,8 @@ async fn render_screen(client: &Client, invocation: &Invocation) -> Result<Strin
         vec![
             pool.name.as_str().into(),
             format!("{} of {wanted}", pool.size).into(),
-            active.get(&pool.name).unwrap_or(&0).to_string().into(),
-            pool.healthy_nodes.to_string().into(),
+            pool.in_service().to_string().into(),
+            pool.out_of_service().to_string().into(),
             cost.and_then(|one| Some(cost_amount(one, one.dollars_an_hour?)))
                 .unwrap_or_default()
                 .into(),
@@ -119,34 +108,36 @@ async fn render_screen(client: &Client, invocation: &Invocation) -> Result<Strin
             pool.held_reason.as_str().into(),
         ]
     };
-    let is_inactive = |node: &&api::NodeInfo| {
-        !node.spare
-            && !matches!(node.status(), api::NodeStatus::Active | api::NodeStatus::Terminated)
-    };
-    let inactive: Vec<_> = nodes.nodes.iter().filter(is_inactive).collect();
-    let total = costs.total.unwrap_or_default();
-    let rows: Vec<_> = pools.pools.iter().map(pool).collect();
-    let mut text = format!(
-        "{} machines, {} per hour, {} this month; {} nodes are out of service\n{}\n\n{}",
+    let (total, now_ms) = (costs.total.unwrap_or_default(), invocation.clock.wall_ms());
+    let cost = format!(
+        "{} machines, {} per hour, {} this month",
         total.machines,
         cost_amount(&total, total.dollars_an_hour.unwrap_or_default()),
         cost_amount(&total, total.dollars),
-        inactive.len(),
-        render_pairs(&[("Redundancy", redundancy_line(&group))], screen),
-        render(&POOLS, &rows, false, screen)
     );
-    if !inactive.is_empty() {
-        let rows: Vec<_> = inactive.iter().take(MAX_NODES).map(|node| node_row(node)).collect();
-        text = format!("{text}\n\n{}", render(&NODES, &rows, false, screen));
-    }
-    Ok(text)
+    let mut pairs: Vec<_> =
+        fleet.pause.iter().map(|pause| crate::pause::line(pause, now_ms)).collect();
+    pairs.extend([("Problems", problems::summary(&fleet)), ("Nodes", node_counts(&fleet).into())]);
+    pairs.extend((total.machines > 0 || total.dollars > 0.0).then(|| ("Cost", cost.into())));
+    pairs.push(("Redundancy", redundancy_line(&group)));
+    let rows: Vec<_> = fleet.pools.iter().map(pool).collect();
+    let mut parts = vec![render_pairs(&pairs, screen)];
+    parts.extend(problems::list(&fleet, now_ms, false, screen));
+    parts.extend((!rows.is_empty()).then(|| render(&POOLS, &rows, false, screen)));
+    parts.extend(problems::out_of_service(&fleet, screen));
+    Ok(parts.join("\n\n"))
 }
 
-fn node_row(node: &api::NodeInfo) -> Vec<Cell> {
-    let status = if node.drained && node.status() == api::NodeStatus::Draining {
-        "drained".to_owned()
-    } else {
-        crate::choices::short(node.status().as_str_name(), "NODE_STATUS")
+/// Fills in the counts that an older group does not report.
+fn count_states(fleet: &mut api::GetFleetStatusResponse, nodes: &[api::NodeInfo]) {
+    let counts = |pool: Option<&str>| -> NodeCounts {
+        let nodes = nodes.iter().filter(|node| pool.is_none_or(|pool| node.pool == pool));
+        nodes.map(|node| (NodeState::of_info(node), 1)).collect()
     };
-    [&node.node_id, &node.pool, &status, &node.reason].map(|text| text.as_str().into()).into()
+    fleet.nodes_by_state = counts(None).by_name().collect();
+    for pool in &mut fleet.pools {
+        let counts = counts(Some(&pool.name));
+        pool.in_service = Some(counts.count(NodeState::is_in_service));
+        pool.out_of_service = Some(counts.count(NodeState::is_out_of_service));
+    }
 }

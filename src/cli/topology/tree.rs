@@ -1,8 +1,8 @@
 use std::collections::BTreeMap;
 
 use navarch_client::rpc::ListBreakers;
-use navarch_fleet::{BreakerScope, Domain};
-use navarch_proto::api::{BreakerInfo, ListBreakersRequest, NodeInfo, NodeStatus};
+use navarch_fleet::{BreakerScope, Domain, NodeState};
+use navarch_proto::api::{BreakerInfo, ListBreakersRequest, NodeInfo};
 use navarch_topology::{Branch, Member};
 use serde::Serialize;
 
@@ -15,26 +15,18 @@ use crate::{
 
 /// Maximum number of nodes with an unknown location to list by ID, unless the output is wide.
 const NAMED: usize = 5;
-/// The node states, in column order. Each node is counted in exactly one.
-const STATES: [(&str, CellStyle); 6] = [
-    ("active", CellStyle::Plain),
-    ("spare", CellStyle::Plain),
-    ("cordoned", CellStyle::Warning),
-    ("draining", CellStyle::Warning),
-    ("unhealthy", CellStyle::Bad),
-    ("lost", CellStyle::Bad),
-];
-const COLUMNS: [Column; 10] = [
-    Column::always("Domain"),
-    Column::always("Nodes"),
-    Column::always("Active"),
-    Column::always("Spare"),
-    Column::always("Cordoned"),
-    Column::always("Draining"),
-    Column::always("Unhealthy"),
-    Column::always("Lost"),
-    Column::always("Note"),
-    Column::wide("Node IDs"),
+/// The node states and their columns. Each node is counted in exactly one.
+const STATES: [(NodeState, &str); 10] = [
+    (NodeState::Active, "Active"),
+    (NodeState::Degraded, "Degraded"),
+    (NodeState::Spare, "Spare"),
+    (NodeState::NotReady, "Not ready"),
+    (NodeState::Cordoned, "Cordoned"),
+    (NodeState::Drained, "Drained"),
+    (NodeState::Draining, "Draining"),
+    (NodeState::Silent, "Silent"),
+    (NodeState::Lost, "Lost"),
+    (NodeState::Unhealthy, "Unhealthy"),
 ];
 
 #[derive(Debug, Serialize)]
@@ -72,7 +64,7 @@ pub(super) async fn show(pool: &str, invocation: &mut Invocation) -> Result<(), 
         format @ (Format::Table | Format::Wide) => {
             let wide = format == Format::Wide;
             let cells: Vec<_> = rows.iter().map(|row| row.cells(wide)).collect();
-            printer.line(&render(&COLUMNS, &cells, wide, printer.screen()))?;
+            printer.line(&render(&columns(&rows), &cells, wide, printer.screen()))?;
             if rows.iter().all(|row| row.name.is_none()) {
                 message(
                     "no node's location in the network is known; start the agents with \
@@ -94,9 +86,9 @@ fn rows<'a>(nodes: &'a [NodeInfo], breakers: &'a [BreakerInfo]) -> Vec<Row<'a>> 
         })
         .collect();
     let row = |Branch { domain, depth, members }: Branch<'a>| {
-        let mut states = BTreeMap::from(STATES.map(|(state, _)| (state, 0)));
+        let mut states = BTreeMap::from(STATES.map(|(state, _)| (state.name(), 0)));
         for index in &members {
-            *states.entry(state(&nodes[*index])).or_default() += 1;
+            *states.entry(NodeState::of_info(&nodes[*index]).name()).or_default() += 1;
         }
         Row {
             kind: match domain {
@@ -116,16 +108,17 @@ fn rows<'a>(nodes: &'a [NodeInfo], breakers: &'a [BreakerInfo]) -> Vec<Row<'a>> 
     navarch_topology::tree(&members).into_iter().map(row).collect()
 }
 
-fn state(node: &NodeInfo) -> &'static str {
-    match node.status() {
-        _ if node.lost => "lost",
-        NodeStatus::Active => "active",
-        NodeStatus::Cordoned if node.spare => "spare",
-        NodeStatus::Cordoned => "cordoned",
-        NodeStatus::Draining => "draining",
-        NodeStatus::Unhealthy => "unhealthy",
-        NodeStatus::Terminated | NodeStatus::Unknown => "unknown",
-    }
+/// Returns the columns. Only wide output has those of the states that no node is in.
+fn columns(rows: &[Row<'_>]) -> Vec<Column> {
+    let states = STATES.map(|(state, header)| Column {
+        header,
+        wide: rows.iter().all(|row| row.states[state.name()] == 0),
+    });
+    let (first, last) = (
+        ["Domain", "Nodes"].map(Column::always),
+        [Column::always("Note"), Column::wide("Node IDs")],
+    );
+    first.into_iter().chain(states).chain(last).collect()
 }
 
 impl Row<'_> {
@@ -139,9 +132,9 @@ impl Row<'_> {
             None if self.name.is_none() && !wide => some_of(&self.node_ids, NAMED).into(),
             None => "".into(),
         };
-        let counts = STATES.map(|(state, style)| match self.states[state] {
+        let counts = STATES.map(|(state, _)| match self.states[state.name()] {
             0 => "0".into(),
-            count => Cell::styled(count.to_string(), style),
+            count => Cell::styled(count.to_string(), crate::node::rows::state_style(state)),
         });
         let first = [format!("{}{name}", "  ".repeat(self.depth)), self.nodes.to_string()];
         let last = [note, self.node_ids.join(",").into()];
@@ -151,7 +144,7 @@ impl Row<'_> {
 
 #[cfg(test)]
 mod tests {
-    use navarch_proto::api::NodeLocation;
+    use navarch_proto::api::{NodeLocation, NodeStatus};
 
     use super::*;
     use crate::output::Screen;
@@ -178,12 +171,12 @@ mod tests {
             ..Default::default()
         });
         let cells: Vec<_> = rows(&nodes, &breakers).iter().map(|row| row.cells(false)).collect();
-        let table = render(&COLUMNS, &cells, false, Screen::default());
+        let table = render(&columns(&rows(&nodes, &breakers)), &cells, false, Screen::default());
         let expected = [
-            "Domain              Nodes  Active  Spare  Cordoned  Draining  Unhealthy  Lost  Note",
-            "s                   3      1       1      0         0         0          1     -",
-            "  l                 2      1       0      0         0         0          1     breaker open: dark",
-            "(unknown location)  1      0       0      1         0         0          0     d",
+            "Domain              Nodes  Active  Spare  Cordoned  Lost  Note",
+            "s                   3      1       1      0         1     -",
+            "  l                 2      1       0      0         1     breaker open: dark",
+            "(unknown location)  1      0       0      1         0     d",
         ];
         assert_eq!(table.lines().collect::<Vec<_>>(), expected);
     }

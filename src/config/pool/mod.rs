@@ -3,9 +3,13 @@
 pub(crate) mod autoscaling;
 mod bootstrap;
 mod cloud_needs;
+pub(crate) mod external;
+#[cfg(test)]
+mod external_test;
 mod launch_options;
 pub(crate) mod metrics;
 pub(crate) mod providers;
+pub(crate) mod replace;
 pub(crate) mod setup_commands;
 pub(crate) mod spares;
 
@@ -68,14 +72,21 @@ keys! {
     /// A set of machines of one type.
     pub(crate) static POOL: PoolSpec = "pool"
         .summary(|pool, path, leaves| machine_options::diff(&pool.launch_options, path, leaves))
+        .reads(external::is_used)
+        .writes(external::is_used)
     {
+        /// Makes this a pool of existing machines, instead of `provider`. Such a pool has no
+        /// `instance_type`, `max_nodes` or other keys for launches.
+        external: external::key() => external;
+        /// What Navarch may do. Default: `observe` for an external pool, and otherwise `repair`.
+        mode: choice(["observe", "cordon", "repair"]) => mode;
         /// The name of its only provider.
         provider: Key::new("text").read(providers::read_single) => providers;
         /// Its providers, instead of `provider`.
         providers: POOL_PROVIDER.list().read(providers::read_list) => providers;
         /// How a provider is chosen.
         strategy: choice(STRATEGIES).default("priority".into()) => strategy;
-        /// A provider's type, or an abstract one such as `h100-8x`.
+        /// A provider's type, or an abstract one such as `h100-8x`. Required with a provider.
         instance_type: required_text("h100-8x") => instance_type;
         /// The region. Default: the provider's.
         region: text() => region;
@@ -87,7 +98,7 @@ keys! {
         labels: text_map().read(read_labels) => labels;
         /// The smallest target.
         min_nodes: whole(0..=MAX_NODES).default(0).keeps_zero() => min_nodes;
-        /// The largest number of machines.
+        /// The largest number of machines. Required with a provider.
         max_nodes: whole(1..=MAX_NODES).required(MAX_NODES_EXAMPLE).keeps_zero() => max_nodes;
         /// Limits relaunches, not growth. Default: the target, and at least 10.
         max_repurchases_per_hour: whole(1..=MAX_NODES) => max_repurchases_per_hour;
@@ -189,13 +200,24 @@ pub(crate) fn user_data_files(file: &Section<'_>) -> Vec<(String, String)> {
 }
 
 fn read_one(section: &Section<'_>, name: &str, known: &Providers, defaults: &Defaults) -> PoolSpec {
-    let mut pool = PoolSpec {
+    let inherited = PoolSpec {
         name: name.to_owned(),
+        ..if section.has("health") { PoolSpec::default() } else { defaults.health.clone() }
+    };
+    if section.has("external") {
+        return external::read(section, inherited);
+    }
+    let has_provider = section.has("provider") || section.has("providers");
+    if !has_provider && section.entries().any(|entry| entry.key == "external") {
+        section.problem("external", "has no value; write `external: {}`");
+        return inherited;
+    }
+    let mut pool = PoolSpec {
         // An invalid `max_nodes` must not cause further errors.
         max_nodes: MAX_NODES,
         ssh_keys: defaults.ssh_keys.clone(),
         bootstrap: Some(defaults.bootstrap.clone()),
-        ..if section.has("health") { PoolSpec::default() } else { defaults.health.clone() }
+        ..inherited
     };
     // Among a pool's missing keys, `max_nodes` is reported first.
     if !section.has("max_nodes") {

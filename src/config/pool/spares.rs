@@ -64,7 +64,7 @@ pub(crate) fn check(file: &Section<'_>, fleet: &FleetSpec) {
             continue;
         };
         let least = pool.min_nodes + pool.spares;
-        if pool.spares > 0 && least > pool.max_nodes {
+        if pool.spares > 0 && pool.external.is_none() && least > pool.max_nodes {
             let (spares, max) = (pool.spares, pool.max_nodes);
             let message = format!(
                 "`min_nodes` plus {spares} spares exceeds `max_nodes`, which is {max}; \

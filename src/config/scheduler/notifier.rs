@@ -5,7 +5,7 @@ use navarch_proto::fleet::{KubernetesSpec, NotifierSpec, SlurmSpec};
 use crate::{
     key::{
         block::keys,
-        types::{choice, duration, headers, required_text, text},
+        types::{choice, duration, headers, required_text, text, texts},
     },
     syntax::{address::check_url, names::is_variable_name, section::Section, yaml::Yaml},
 };
@@ -60,6 +60,9 @@ keys! {
         jwt_key_file: text() => jwt_key_file;
         /// The environment variable with a token, instead of `jwt_key_file`.
         token_env: text() => token_env;
+        /// The prefixes of the drain reasons that your health checks set. Such a drain is not
+        /// maintenance, and ends with a verified repair. Default: `NHC:`.
+        health_check_prefixes: texts().valid(check_prefixes) => health_check_prefixes;
     }
 
     /// The connection to a Kubernetes cluster.
@@ -125,6 +128,18 @@ fn write_webhook(spec: &NotifierSpec) -> Option<Yaml> {
         block.remove("timeout");
     }
     block.nonempty()
+}
+
+fn check_prefixes(prefixes: &[String]) -> Result<(), String> {
+    if prefixes.is_empty() {
+        return Err("an empty list cannot be stored; to match no drain, name a prefix that is not in use, such as `[\"none:\"]`".to_owned());
+    }
+    match prefixes.iter().find(|prefix| prefix.trim().is_empty()) {
+        Some(prefix) => Err(format!(
+            "the blank prefix {prefix:?} could match an administrator's drain; write one such as `\"NHC:\"`"
+        )),
+        None => Ok(()),
+    }
 }
 
 fn check_slurm(slurm: &Section<'_>, SlurmSpec { jwt_key_file, token_env, .. }: &mut SlurmSpec) {

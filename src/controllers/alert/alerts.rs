@@ -4,31 +4,40 @@ use std::{
 };
 
 use async_trait::async_trait;
-use navarch_fleet::{EventKind, Feature, FleetState, LogTime};
-use navarch_host::Instant;
-use navarch_proto::fleet::{RecordAlert, proposal::Kind, record_alert::Step};
-use navarch_store::{
-    group_problems::GroupProblem,
-    leader::{Controller, LeaderSession, Report},
+use navarch_fleet::{
+    Alert, EventKind, Feature, FleetState, LogTime, Problem, ProblemKind,
+    limits::{MAX_ALERTS, MAX_ID_BYTES},
 };
+use navarch_host::Instant;
+use navarch_proto::fleet::{
+    ProblemRecord, RecordAlert, RecordProblems, proposal::Kind, record_alert::Step,
+};
+use navarch_store::leader::{Controller, LeaderSession, Report};
 
-use super::alert_rules::{AlertSource, conditions, group_conditions};
+use super::sources::{ProblemSource, of_controllers};
 use crate::periods::IDLE_PERIOD;
 
 const NAME: &str = "alerts";
-const PERIOD: Duration = Duration::from_secs(15);
+/// The shortest interval between log entries that only change the texts of problems.
+const REWRITE_INTERVAL: Duration = Duration::from_secs(30);
+/// The maximum number of problems in one log entry.
+const BATCH: usize = 200;
+/// How long a new leader takes to detect problems again that the feature level cannot record.
+const DETECTED_WITHIN_MS: u64 = 180_000;
 
-/// The controller that fires an alert once its condition has persisted, and resolves it when the
-/// condition clears. Alerts are stored in the log, so a leader change does not fire them again.
+/// The controller that records the problems that only the leader can detect, fires an alert once a
+/// problem has lasted, and resolves it when the problem ends. Alerts are stored in the log, so a
+/// leader change does not fire them again.
 #[derive(Default)]
 pub(crate) struct Alerts {
-    /// When this leader first observed each active condition.
-    since: BTreeMap<String, Instant>,
-    sources: Vec<Box<dyn AlertSource>>,
+    /// When this leader first saw each current problem, on its own clock and on the fleet's.
+    seen: BTreeMap<String, (Instant, LogTime)>,
+    rewritten_at: Option<Instant>,
+    sources: Vec<Box<dyn ProblemSource>>,
 }
 
 impl Alerts {
-    pub(crate) fn with_source(mut self, source: Box<dyn AlertSource>) -> Self {
+    pub(crate) fn with_source(mut self, source: Box<dyn ProblemSource>) -> Self {
         self.sources.push(source);
         self
     }
@@ -36,31 +45,102 @@ impl Alerts {
     fn plan(
         &mut self,
         fleet: &FleetState,
-        group: Vec<GroupProblem>,
+        mut detected: Vec<Problem>,
         now: Instant,
         log_now: LogTime,
     ) -> Vec<Kind> {
-        if !fleet.supports(Feature::Alerts) {
-            return Vec::new();
-        }
-        let mut conditions = conditions(fleet, log_now);
-        conditions.extend(group_conditions(fleet, group));
-        conditions
-            .extend(self.sources.iter().flat_map(|one| one.conditions(fleet, log_now.as_ms())));
-        let holding: BTreeSet<&str> = conditions.iter().map(|one| one.key.as_str()).collect();
-        self.since.retain(|key, _| holding.contains(key.as_str()));
-        let firing = fleet.alerts().filter(|alert| alert.over.is_none());
-        let firing: BTreeSet<&str> = firing.map(|alert| &*alert.key).collect();
-        let resolved = firing.difference(&holding).map(|key| record(key, Step::Resolved, "", ""));
-        let mut steps: Vec<_> = resolved.collect();
-        for one in &conditions {
-            let since = *self.since.entry(one.key.clone()).or_insert(now);
-            if now.since(since) >= one.lasting && !firing.contains(one.key.as_str()) {
-                steps.push(record(&one.key, Step::Firing, &one.text, &one.subject));
+        detected.extend(self.sources.iter().flat_map(|one| one.problems(fleet, log_now.as_ms())));
+        let before = std::mem::take(&mut self.seen);
+        let first_seen = |key: &str| before.get(key).copied().unwrap_or((now, log_now));
+        let has_lasted = |one: &Problem| now.since(first_seen(&one.key).0) >= one.lasting;
+        detected.retain_mut(|one| {
+            let (known, seen) = (fleet.last_known_problem(&one.key), first_seen(&one.key));
+            let is_confirmed = !one.is_tentative || known.is_some() || has_lasted(one);
+            one.since = known.and_then(|known| known.since).or(one.since).or(Some(seen.1));
+            // A problem that is only carried over has not been seen to last.
+            if one.lasting < Duration::MAX {
+                self.seen.insert(one.key.clone(), seen);
+            }
+            is_confirmed
+        });
+        let mut keys = BTreeSet::new();
+        detected.retain(|one| keys.insert(one.key.clone()));
+        detected.sort_by_key(|one| one.kind);
+        detected.truncate(MAX_ALERTS);
+        let mut steps = self.records(fleet, &detected, now);
+        let all = fleet.problems_with(detected, log_now);
+        let parts: BTreeSet<_> = all.iter().flat_map(|one| &one.parts).collect();
+        let mut due = BTreeSet::new();
+        for one in all.iter().filter(|one| !one.is_hidden || parts.contains(&one.key)) {
+            if one.parts.is_empty() && one.lasting < Duration::MAX {
+                self.seen.insert(one.key.clone(), first_seen(&one.key));
+                due.extend(has_lasted(one).then_some(one.key.as_str()));
             }
         }
+        steps.extend(alerts(fleet, &all, &due, log_now));
         steps
     }
+
+    /// Returns the entries that make the recorded problems equal to `detected`.
+    fn records(&mut self, fleet: &FleetState, detected: &[Problem], now: Instant) -> Vec<Kind> {
+        if !fleet.supports(Feature::Problems) {
+            return Vec::new();
+        }
+        let mut old: BTreeMap<_, _> =
+            fleet.problem_records().map(|one| (one.key.as_str(), one)).collect();
+        let may_rewrite = self.rewritten_at.is_none_or(|at| now.since(at) >= REWRITE_INTERVAL);
+        let mut present = Vec::new();
+        for record in detected.iter().map(Problem::to_record) {
+            match old.remove(record.key.as_str()) {
+                Some(old) if *old == record || !may_rewrite => continue,
+                Some(_) => self.rewritten_at = Some(now),
+                None => {}
+            }
+            present.push(record);
+        }
+        let ended: Vec<_> = old.into_keys().map(str::to_owned).collect();
+        let end = |keys: &[String]| RecordProblems { present: Vec::new(), ended: keys.to_vec() };
+        let add =
+            |some: &[ProblemRecord]| RecordProblems { present: some.to_vec(), ended: Vec::new() };
+        let entries = ended.chunks(BATCH).map(end).chain(present.chunks(BATCH).map(add));
+        entries.map(Kind::RecordProblems).collect()
+    }
+}
+
+/// Resolves the alerts whose problem has ended, and fires those of the listed problems that are
+/// `due` or have a part that is.
+fn alerts(fleet: &FleetState, all: &[Problem], due: &BTreeSet<&str>, now: LogTime) -> Vec<Kind> {
+    let present: BTreeSet<_> = all.iter().map(|one| one.key.as_str()).collect();
+    let may_lack_parts = !fleet.supports(Feature::Problems)
+        && now < fleet.session().opened_at.plus_ms(DETECTED_WITHIN_MS);
+    let lasts = |key: &str| present.contains(key) || (may_lack_parts && Problem::is_combined(key));
+    let suspended = suspended_subjects(fleet, all);
+    let is_undecided = |alert: &Alert| match Problem::is_combined(&alert.key) {
+        true => !suspended.is_empty(),
+        false => suspended.contains(&*alert.subject),
+    };
+    let ended = fleet
+        .alerts()
+        .filter(|alert| alert.over.is_none() && !lasts(&alert.key) && !is_undecided(alert));
+    let mut steps: Vec<_> = ended.map(|alert| record(&alert.key, Step::Resolved, "", "")).collect();
+    let is_new = |key: &String| due.contains(key.as_str()) && fleet.firing_since(key).is_none();
+    for one in all.iter().filter(|one| !one.is_hidden && fleet.firing_since(&one.key).is_none()) {
+        if one.parts.iter().chain([&one.key]).any(is_new) {
+            steps.push(record(&one.key, Step::Firing, &one.alert_text(), &one.subject));
+        }
+    }
+    steps
+}
+
+/// Returns the nodes whose operations wait for the end of adopt mode. Only then does it show
+/// whether their earlier problems remain.
+fn suspended_subjects<'a>(fleet: &FleetState, all: &'a [Problem]) -> BTreeSet<&'a str> {
+    let suspended = all.iter().filter(|one| {
+        fleet.adoption().is_some()
+            && one.kind == ProblemKind::OperationStopped
+            && !Problem::is_combined(&one.key)
+    });
+    suspended.map(|one| one.subject.as_str()).collect()
 }
 
 fn record(key: &str, step: Step, text: &str, subject: &str) -> Kind {
@@ -68,7 +148,7 @@ fn record(key: &str, step: Step, text: &str, subject: &str) -> Kind {
         key: key.to_owned(),
         step: step.into(),
         text: text.to_owned(),
-        subject: subject.to_owned(),
+        subject: if subject.len() <= MAX_ID_BYTES { subject } else { "fleet" }.to_owned(),
         of_end: false,
     })
 }
@@ -79,9 +159,8 @@ impl Controller for Alerts {
         NAME
     }
 
-    fn period(&self, fleet: &FleetState, _: u64) -> Duration {
-        let has_lost = fleet.inactive_nodes().any(|node| node.is_lost() && !node.is_gone());
-        if has_lost { IDLE_PERIOD } else { PERIOD }
+    fn period(&self, _: &FleetState, _: u64) -> Duration {
+        IDLE_PERIOD
     }
 
     fn trigger_events(&self) -> &'static [EventKind] {
@@ -93,11 +172,14 @@ impl Controller for Alerts {
     }
 
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
-        let mut report = Report::default();
-        let now = leader.store().clock().now();
-        let log_now = LogTime::from_ms(leader.now_ms());
-        let steps = self.plan(&leader.view().fleet, leader.store().group_problems(), now, log_now);
-        let _ = leader.apply_steps(steps, &mut report).await;
+        let (mut report, fleet) = (Report::default(), leader.view().fleet);
+        if fleet.supports(Feature::Alerts) {
+            let (now, now_ms) = (leader.store().clock().now(), leader.now_ms());
+            let mut detected = leader.store().group_problems(&fleet, LogTime::from_ms(now_ms));
+            detected.extend(of_controllers(&fleet, &leader.failed_passes(), now_ms));
+            let steps = self.plan(&fleet, detected, now, LogTime::from_ms(now_ms));
+            let _ = leader.apply_steps(steps, &mut report).await;
+        }
         report
     }
 }

@@ -113,14 +113,14 @@ async fn zone_breaker_alert_is_suppressed_only_by_the_breaker_of_a_pool_in_that_
             world.accept(Kind::RecordBreaker(open));
         }
         let now = LogTime::from_ms(world.store.log_time_ms());
-        assert_eq!(conditions(&world.fleet(), now).len(), alerts, "pool {open_pool}");
+        assert_eq!(world.fleet().problems(now).len(), alerts, "pool {open_pool}");
     }
 }
 
 #[tokio::test(flavor = "current_thread")]
 async fn lasting_overload_fires_an_alert_that_survives_a_leader_change() {
     let world = TestFleet::new(vec![pool("a", 0, 5)]);
-    let source = crate::alert::alert_rules::Overload(Arc::clone(&world.liveness));
+    let source = crate::alert::sources::Agents(Arc::clone(&world.liveness));
     let mut controller = Alerts::default().with_source(Box::new(source));
     for _ in 0..=10 {
         assert_eq!(keys(&world), Vec::<String>::new());

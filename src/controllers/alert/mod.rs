@@ -1,11 +1,14 @@
-//! Raises alerts and sends them to the configured webhook.
+//! Raises an alert for each problem that lasts, and sends it to the configured webhook.
 //!
 //! | module | contents |
 //! |---|---|
-//! | `alert_rules` | the conditions that raise alerts |
-//! | `alerts` | the controller that records firing and resolved alerts |
+//! | `sources` | the problems that only the leader can detect |
+//! | `alerts` | the controller that records those problems, and firing and resolved alerts |
 //! | `alert_sender` | the controller that sends alerts to the configured webhook |
 
-pub(crate) mod alert_rules;
 pub(crate) mod alert_sender;
 pub(crate) mod alerts;
+pub(crate) mod sources;
+
+#[cfg(test)]
+mod problems_test;

@@ -2,8 +2,8 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use navarch_fleet::{
-    Breaker as Record, BreakerCounts, BreakerKey, BreakerScope, FleetState, LogTime, NodeId,
-    limits::MAX_UNREACHABLE,
+    Breaker as Record, BreakerCounts, BreakerKey, BreakerScope, BreakerTrip, EventKind, FleetState,
+    LogTime, NodeId, limits::MAX_UNREACHABLE,
 };
 use navarch_proto::fleet::{self, BreakerForce, OverrideBreaker, RecordBreaker, proposal::Kind};
 use navarch_store::{
@@ -17,7 +17,10 @@ use super::{
     heartbeats::HeartbeatSnapshot,
     missing_instances::MissingInstances,
 };
-use crate::periods::{IDLE_PERIOD, heartbeat_check_period};
+use crate::{
+    notify::event_mapping::time_ms,
+    periods::{IDLE_PERIOD, heartbeat_check_period},
+};
 
 const NAME: &str = "breaker";
 
@@ -126,6 +129,10 @@ impl BreakerInputs<'_> {
         }
         let window_ms = self.fleet.settings().breaker_window_ms;
         match (seen.calm, opening.calm_since) {
+            (true, _) if self.was_scale_down(opening, seen.counts) => {
+                let reason = "the silent nodes were removed by their owner".to_owned();
+                Some(record(key, breaker, false, None, reason, seen))
+            }
             (true, Some(since)) if since.plus_ms(window_ms) <= self.now => {
                 Some(record(key, breaker, false, None, self.closed(), seen))
             }
@@ -163,6 +170,20 @@ impl BreakerInputs<'_> {
             }),
             other => other,
         })
+    }
+
+    /// Returns whether the nodes that opened a breaker have since been removed by their owner, which
+    /// may stop a machine well before it deletes the node.
+    fn was_scale_down(&self, trip: &BreakerTrip, now: BreakerCounts) -> bool {
+        let BreakerCounts { lost, silent, unhealthy, size } = trip.counts;
+        let removals = self.fleet.events_since(0, usize::MAX).filter(|event| {
+            event.kind == EventKind::NodeForgotten.as_str()
+                && event.actor == "controller:scheduler-nodes"
+                && time_ms(event) >= trip.at.as_ms()
+        });
+        let missing = size.saturating_sub(now.size).min(lost + silent);
+        let removed = removals.take(missing as usize).count();
+        removed > 0 && (lost + silent + unhealthy) as usize <= removed + FEW
     }
 
     fn opened(&self, key: &BreakerKey, counts: BreakerCounts) -> String {

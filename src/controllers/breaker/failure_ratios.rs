@@ -20,13 +20,13 @@ pub(crate) const FEW: usize = 2;
 /// Counts of failing nodes for the whole fleet, each pool and each zone.
 pub(crate) struct FailureRatios<'a> {
     settings: &'a Settings,
-    whole: Group,
+    pub(super) whole: Group,
     pools: HashMap<&'a str, Group>,
     zones: HashMap<ZoneName<'a>, Group>,
     /// The node counts for each failure domain. Empty below feature level 2.
     pub(super) domains: Domains<'a>,
     /// Whether any node is sending heartbeats.
-    any_heartbeat: bool,
+    pub(super) any_heartbeat: bool,
 }
 
 /// The node counts and relevant breaker state of one breaker scope: the fleet, a pool or a zone.

@@ -8,6 +8,10 @@ use navarch_store::liveness::{self, LastHeartbeat, Liveness};
 
 use super::missing_instances::MissingInstances;
 
+/// The least silence that counts for a machine that its owner may have removed, in milliseconds.
+/// The next poll of its scheduler shows the removal within this time.
+const REMOVAL_LAG_MS: u64 = 6_000;
+
 /// One node's heartbeat status, as observed by the leader.
 #[derive(Clone, Copy)]
 pub(crate) struct NodeHeartbeat<'a> {
@@ -111,11 +115,13 @@ impl<'a> HeartbeatSnapshot<'a> {
             assigned_ms => assigned_ms,
         };
         let silent_ms = self.now_ms.saturating_sub(last_seen_ms);
+        let has_owner = node.instance_id.is_none() && node.has_joined_scheduler();
+        let least_ms = if has_owner { REMOVAL_LAG_MS } else { 0 };
         NodeHeartbeat {
             node,
             last_seen_ms,
-            silent: silent_ms >= silence_ms(interval_ms) || self.is_missing(node),
-            timeout_ms: liveness::timeout_ms(self.fleet.settings(), interval_ms),
+            silent: silent_ms >= silence_ms(interval_ms).max(least_ms) || self.is_missing(node),
+            timeout_ms: liveness::timeout_ms(self.fleet.settings(), interval_ms).max(2 * least_ms),
             resumed_ms: self.close_times.of_node(node),
             replaced: node.is_lost() && self.is_replaced(node),
         }

@@ -54,7 +54,7 @@ impl Checks {
         let mut steps: Vec<_> = running(fleet).filter_map(advance).collect();
         let specs = fleet.spec().into_iter().flat_map(|spec| &spec.pools);
         for spec in specs.filter(|spec| !spec.active_checks.is_empty() && !spec.retiring) {
-            let pool = fleet.pool(&spec.name).filter(|pool| !pool.paused);
+            let pool = fleet.pool(&spec.name).filter(|_| !fleet.is_paused(&spec.name));
             let Some(pool) = pool.filter(|_| fleet.running_sweep(&spec.name).is_none()) else {
                 continue;
             };
@@ -84,8 +84,8 @@ impl Checks {
         let Some(check) = spec.active_checks.iter().find(|one| one.name == started.name) else {
             return Some("the check was removed from the configuration");
         };
-        if pool.paused {
-            Some("the pool was paused")
+        if let Some(pause) = fleet.pause_of(&sweep.pool) {
+            Some(pause.cause())
         } else if *check != (ActiveCheck { when: check.when.clone(), ..started }) {
             Some("the check's settings were changed")
         } else {

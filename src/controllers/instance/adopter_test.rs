@@ -136,6 +136,7 @@ fn only_allowlisted_controllers_run_while_machines_are_imported_after_a_restore(
         .collect();
     let expected = [
         "drainer",
+        "silences",
         "operations",
         "announcer",
         "observation",

@@ -7,6 +7,7 @@ use navarch_notify::{Notice, Notifier, NotifyError};
 use navarch_proto::api::FleetEvent;
 use navarch_store::leader::{Controller, LeaderSession, Report};
 
+use super::dropped_notices::DroppedNotices;
 use crate::{
     keyed_calls::{BusyKeys, KeyedCalls},
     notify::{
@@ -41,6 +42,7 @@ pub(crate) struct CordonNotifier {
     waiting: BTreeMap<String, Arc<Announcement>>,
     calls: KeyedCalls<String, (Arc<Announcement>, Result<(), NotifyError>)>,
     retries: Retries<String>,
+    pub(crate) dropped: DroppedNotices,
 }
 
 /// A pending cordon or uncordon notification for one node.
@@ -74,6 +76,7 @@ impl CordonNotifier {
             waiting: BTreeMap::new(),
             calls: KeyedCalls::new(busy_keys),
             retries: Retries::new(),
+            dropped: DroppedNotices::default(),
         }
     }
 
@@ -232,7 +235,16 @@ impl Controller for CordonNotifier {
         self.read(&fleet);
         self.begin(leader, &fleet, clock.now());
         while let Some((_, (announcement, result))) = self.calls.next(&clock, until).await {
+            let (id, error) =
+                (&announcement.notice.node_id, result.as_ref().err().map(ToString::to_string));
+            let was_waiting = self.waiting.contains_key(id);
             self.conclude(&announcement, result, clock.now(), &mut report);
+            if let Some((node, error)) = fleet.node(id).zip(error)
+                && was_waiting
+                && !self.waiting.contains_key(id)
+            {
+                self.dropped.record(node, &error, leader.store().log_time());
+            }
             self.begin(leader, &fleet, clock.now());
         }
         report

@@ -96,7 +96,10 @@ impl LostNodes {
         let mut left: BTreeMap<Option<PoolName>, usize> = BTreeMap::new();
         let mut plan = Vec::new();
         for one in &statuses {
-            if one.node.is_lost() || one.due_ms(timeouts) > now_ms {
+            if one.node.is_lost()
+                || one.due_ms(timeouts) > now_ms
+                || fleet.is_silence_expected(one.node, LogTime::from_ms(now_ms))
+            {
                 continue;
             }
             // Both the recorded breakers and the current failure counts are checked. An earlier

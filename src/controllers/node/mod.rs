@@ -8,4 +8,5 @@
 
 pub(crate) mod cordon_notifier;
 pub(crate) mod digest;
+pub(crate) mod dropped_notices;
 pub(crate) mod lost_nodes;

@@ -6,7 +6,7 @@ use navarch_notify::{
     Environment, NodeHealthObserver, NotificationTargets, Notifier, NotifyError,
     has_workload_system, is_scheduler, scheduler,
 };
-use navarch_proto::fleet::NotifierSpec;
+use navarch_proto::fleet::{NotifierSpec, ReplaceWebhook};
 use navarch_scheduler::{Scheduler, SchedulerError};
 
 /// Builds the notification targets for a notifier configuration.
@@ -67,6 +67,11 @@ impl Notifiers {
     ) -> Result<Arc<dyn Notifier>, NotifyError> {
         let channels = self.channels(fleet, fleet.notifier_of(pool));
         channels.map(|channels| channels.notifier)
+    }
+
+    /// Builds the client for the webhook that replaces an external pool's machines.
+    pub(crate) fn owner(&self, webhook: &ReplaceWebhook) -> Result<Arc<dyn Notifier>, NotifyError> {
+        (self.build)(&webhook.to_notifier()).map(|targets| targets.notifier)
     }
 
     /// Returns the configured observer of node health, if any.

@@ -4,13 +4,13 @@ use std::{
     time::Duration,
 };
 
-use navarch_fleet::FleetState;
+use navarch_fleet::{FleetState, Mode};
 use navarch_host::{Clock, Instant, PluginCallError, guarded};
 use navarch_notify::{
     HealthTransition, InstanceFailure, InstanceObserver, NodeHealthObserver, NotifyError,
 };
 
-use super::event_mapping::{health_transition, instance_failure, is_stale};
+use super::event_mapping::{health_transition, instance_failure, is_stale, node_of};
 use crate::retries::Retries;
 
 /// Maximum number of queued changes per observer. Later ones stay in the event log until there is
@@ -74,7 +74,11 @@ impl ObserverQueue {
                 break;
             }
             self.read_to = event.index;
+            let node = node_of(event).and_then(|id| fleet.node(id));
+            let is_observed = node.is_some_and(|node| fleet.mode_of(node) == Mode::Observe);
             let change = match &self.observer {
+                // The workload system may act on a node's health.
+                ObserverKind::Webhook(_) if is_observed => None,
                 ObserverKind::Health(_) | ObserverKind::Webhook(_) => {
                     health_transition(event, fleet).map(Change::Health)
                 }

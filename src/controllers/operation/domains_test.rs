@@ -186,3 +186,34 @@ async fn rollout_counts_each_node_of_an_unreachable_rack_once_and_continues_when
     assert_eq!(fleet.rollout().unavailable, Some(2));
     assert_eq!(fleet.world.fleet().operations().count(), 1);
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn dark_rack_that_is_most_of_its_pool_is_one_problem_and_activates_spares() {
+    let mut fleet = racks(4, 16, |_| {}).await;
+    let rack: Vec<_> = (1..=10).map(|number| format!("m-i{number}")).collect();
+    for node in &rack {
+        fleet.register_with(&[("pool", "a"), (TOPOLOGY_LABEL, "spine-1/big")], node, "boot-1");
+    }
+    fleet.configure(|spec| spec.pools[0].spares = 3);
+    fleet.scale(13);
+    fleet.run(1).await;
+    let outside = fleet.spare_racks().iter().filter(|rack| *rack != "1/big").count();
+    fleet.silent.extend(rack);
+    fleet.pass(600).await;
+    assert!(outside > 0 && fleet.incidents().iter().any(|one| one.starts_with("a: ")));
+    assert_eq!(fleet.world.events("spare-activated").len(), outside);
+    assert_eq!(fleet.alerts(), ["breaker/domain spine-1/big"]);
+    assert_eq!(fleet.listed().iter().map(|one| one.nodes.len()).collect::<Vec<_>>(), [10]);
+    fleet.silent.clear();
+    fleet.pass(900).await;
+    assert_eq!(fleet.world.events("alert"), ["alert-firing", "alert-resolved"]);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn fleet_wide_silence_is_one_problem_that_names_no_rack() {
+    let mut fleet = racks(4, 12, |pool| pool.spares = 4).await;
+    fleet.silent.extend((2..=16).map(|number| format!("m-i{number}")));
+    fleet.pass(600).await;
+    assert_eq!(fleet.alerts(), ["breaker/pool a"]);
+    assert!(fleet.world.events("spare-activated").is_empty());
+}

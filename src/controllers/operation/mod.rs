@@ -7,6 +7,7 @@
 //! | `controller` | the controller that proposes those steps |
 //! | `restarter` | the controller that restarts lost machines through their provider |
 //! | `host_repairs` | the controller that reports faulty hosts to their providers |
+//! | `hand_overs`, `owners` | the controller that asks owners to replace machines, and its requests |
 //! | `machine_ends` | the controller that records when providers will reclaim machines |
 //! | `waits` | the alerts for drains and operations that may never end |
 //! | `provider_steps` | records a provider's response to a restart or host repair request |
@@ -14,8 +15,10 @@
 
 pub(crate) mod controller;
 pub(crate) mod drain;
+pub(crate) mod hand_overs;
 pub(crate) mod host_repairs;
 pub(crate) mod machine_ends;
+mod owners;
 mod planner;
 mod provider_steps;
 pub(crate) mod restarter;
@@ -32,7 +35,11 @@ mod drift_test;
 #[cfg(test)]
 mod escalation_test;
 #[cfg(test)]
+mod evidence_test;
+#[cfg(test)]
 mod faults_test;
+#[cfg(test)]
+mod hand_overs_test;
 #[cfg(test)]
 mod holds_test;
 #[cfg(test)]
@@ -44,9 +51,13 @@ mod lost_nodes_test;
 #[cfg(test)]
 mod maintenance_test;
 #[cfg(test)]
+mod neighbors_test;
+#[cfg(test)]
 mod preflight_test;
 #[cfg(test)]
 mod replacements_test;
+#[cfg(test)]
+mod return_to_service_test;
 #[cfg(test)]
 mod serving_test;
 #[cfg(test)]

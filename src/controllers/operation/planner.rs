@@ -1,5 +1,6 @@
 use std::collections::BTreeMap;
 
+use navarch_agent_protocol::command_failure::is_gpu_in_use;
 use navarch_fleet::{
     Cause, Clearance, Denial, Feature, FleetState, Gate, GateRule, Instance, LogTime, Node,
     Occupancy, Operation, Step, limits::MAX_REFRESHED,
@@ -13,10 +14,14 @@ use navarch_rollout::window_wait;
 use navarch_scaling::LaunchHold;
 use navarch_store::liveness::Liveness;
 
-use super::drain::drains::gave_up;
+use super::{drain::drains::gave_up, hand_overs};
 use crate::{
-    breaker::breaker_check::BreakerCheck, compat, instance::launch::launch_planner::LaunchPlanner,
-    pool::spares::lender, reasons::truncate_reason, scheduler::schedulers::Schedulers,
+    breaker::breaker_check::BreakerCheck,
+    compat,
+    instance::launch::launch_planner::LaunchPlanner,
+    pool::spares::lender,
+    reasons::truncate_reason,
+    scheduler::schedulers::{SchedulerAnswer, Schedulers},
 };
 
 /// Plans the next step of every node operation, such as a repair or a replacement.
@@ -51,10 +56,10 @@ enum Wait {
 impl Wait {
     /// Returns the reason why a pool's repairs and replacements are on hold, or `None` for a
     /// routine wait.
-    fn pool_hold(&self) -> Option<String> {
+    fn pool_hold(&self, fleet: &FleetState, node: &Node) -> Option<String> {
         match self {
             Self::Denied(denial) => match denial.rule {
-                GateRule::Pause => Some(LaunchHold::Paused.to_string()),
+                GateRule::Pause => Some(fleet.pause_of_node(node)?.cause().to_owned()),
                 GateRule::Observe | GateRule::Breaker | GateRule::Budget => {
                     Some(denial.reason.clone())
                 }
@@ -130,8 +135,10 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
                     | Cause::NotJoined
                     | Cause::Planned
             );
-            if let Some((pool, hold)) =
-                node.pool.as_ref().zip(wait.as_ref().and_then(Wait::pool_hold))
+            if let Some((pool, hold)) = node
+                .pool
+                .as_ref()
+                .zip(wait.as_ref().and_then(|wait| wait.pool_hold(self.fleet, node)))
                 && is_remedy
             {
                 holds.entry(pool.as_str()).or_insert(hold);
@@ -203,16 +210,46 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         {
             return Err(Wait::Brief(wait));
         }
-        let provider =
-            self.fleet.instance_of(node).map_or("", |instance| instance.provider.as_str());
-        if step == Step::Restart && !self.launches.restarts_machines(provider) {
-            let skip =
-                advance(operation, Change::Skip, "the node's provider does not support restarts");
-            self.steps.push(Kind::AdvanceOperation(skip));
+        if let Some(reason) = self.skip_reason(node, step, start.witness()) {
+            self.steps.push(Kind::AdvanceOperation(advance(operation, Change::Skip, reason)));
             return Ok(());
         }
+        self.await_gpu_clients(node, step)?;
         self.gate.charge(node);
         self.steps.push(Kind::AdvanceOperation(start));
+        Ok(())
+    }
+
+    /// Returns why a repair is impossible, so that the next one must be tried.
+    fn skip_reason(&self, node: &Node, step: Step, witness: Witness) -> Option<&'static str> {
+        let fleet = self.fleet;
+        let provider = fleet.instance_of(node).map_or("", |instance| instance.provider.as_str());
+        if step == Step::Restart && !self.launches.restarts_machines(provider) {
+            return Some("the node's provider does not support restarts");
+        }
+        // Without a witness, the process that has the GPU open may be a job.
+        let is_free = || {
+            witness == Witness::Idle
+                && (fleet.has_workload_system(node) || fleet.has_agent_witness(node))
+        };
+        let was_refused = || {
+            let commands = fleet.commands_of(node.id.as_str());
+            let last = commands.iter().rfind(|one| one.repair().is_some());
+            last.is_some_and(|one| is_gpu_in_use(&one.error, &one.output))
+        };
+        (fleet.may_skip_reset(node) && is_free() && was_refused())
+            .then_some("the node has no work, but a process keeps its GPUs open")
+    }
+
+    /// Delays a GPU reset until the scheduler's daemons have closed the GPUs.
+    fn await_gpu_clients(&self, node: &Node, step: Step) -> Result<(), Wait> {
+        if step == Step::ResetGpu
+            && let SchedulerAnswer::Fresh(view) =
+                self.schedulers.of_any(self.fleet, node.pool.as_ref(), self.now.as_ms())
+            && let Some(wait) = view.reset_wait(self.fleet, node)
+        {
+            return Err(Wait::Brief(wait));
+        }
         Ok(())
     }
 
@@ -297,7 +334,14 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
             Some(one) => return Err(Wait::Held(one.describe(node))),
             None => {}
         }
-        let start = advance(operation, Change::Start, "");
+        let mut start = advance(operation, Change::Start, "");
+        if step == Step::HandOver {
+            let machine = hand_overs::identify(fleet, self.schedulers, node, now_ms);
+            start.hand_over = Some(machine.map_err(Wait::Brief)?);
+        }
+        if step == Step::Preflight && fleet.external_pool_of(node).is_some() {
+            return self.start_preflight(node, operation);
+        }
         // A job would make the check fail, which condemns the machine.
         if step == Step::Preflight && self.schedulers.is_busy(fleet, node, now_ms) == Some(true) {
             return Err(Wait::Held(
@@ -317,6 +361,31 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
             Ok(clearance) => Ok(self.with_evidence(start, &clearance)),
             Err(why) if matches!(seen.occupancy, Occupancy::Busy(_)) => Err(Wait::Held(why)),
             Err(why) => Err(Wait::Brief(why)),
+        }
+    }
+
+    /// Starts the preflight check of an external pool's new member, or skips it if the node has work.
+    fn start_preflight(
+        &self,
+        node: &Node,
+        operation: &Operation,
+    ) -> Result<AdvanceOperation, Wait> {
+        let Self { fleet, schedulers, now, .. } = *self;
+        let uncordoned = || Wait::Brief("waiting for the scheduler to cordon the node".to_owned());
+        // An earlier poll may not know the node, and would attribute another node's jobs to it.
+        let poll = schedulers.of_any(fleet, node.pool.as_ref(), now.as_ms());
+        if matches!(poll, SchedulerAnswer::Fresh(view) if view.at_ms <= operation.created_at.as_ms())
+        {
+            return Err(uncordoned());
+        }
+        let in_use = "the preflight check was skipped, because the node already runs jobs";
+        match schedulers.observe(fleet, node, now).occupancy {
+            Occupancy::Busy(_) => Ok(advance(operation, Change::Skip, in_use)),
+            Occupancy::Unknown(why) => Err(Wait::Brief(why)),
+            Occupancy::Free if schedulers.stays_idle(fleet, node, now) == Some(true) => {
+                Ok(advance(operation, Change::Start, ""))
+            }
+            Occupancy::Free => Err(uncordoned()),
         }
     }
 

@@ -22,17 +22,21 @@ use crate::{
 };
 
 /// Longer than Navarch waits for a node to join its scheduler by default.
-const JOIN_TIMEOUT: u64 = HOUR / 3 + 30;
+pub(super) const JOIN_TIMEOUT: u64 = HOUR / 3 + 30;
 
 /// A pool of five nodes with two GPUs each, which have joined Slurm under their node IDs.
-struct Cluster {
-    fleet: Fixture,
-    slurm: Arc<ScriptedScheduler>,
+pub(super) struct Cluster {
+    pub(super) fleet: Fixture,
+    pub(super) slurm: Arc<ScriptedScheduler>,
 }
 
 impl Cluster {
     /// If `must_join` is false, the pool has no `workload` block.
-    async fn new(level: u32, must_join: bool, change: impl FnOnce(&mut PoolSpec)) -> Self {
+    pub(super) async fn new(
+        level: u32,
+        must_join: bool,
+        change: impl FnOnce(&mut PoolSpec),
+    ) -> Self {
         let fleet = Fixture::at_level(level, |pool| {
             (pool.replace_at_once_percent, pool.replace_per_hour_percent) = (100, 100);
             let slurm =
@@ -58,28 +62,28 @@ impl Cluster {
     }
 
     /// Replaces the controller that polls Slurm, which forgets its earlier polls.
-    fn change_leader(&mut self) {
+    pub(super) fn change_leader(&mut self) {
         self.fleet.controllers.truncate(self.fleet.controllers.len() - 2);
         self.add_controllers();
     }
 
-    fn join(&self, node: &str) {
+    pub(super) fn join(&self, node: &str) {
         self.slurm.join(node, node);
         self.offer(node, 2);
     }
 
-    fn offer(&self, node: &str, gpus: u32) {
+    pub(super) fn offer(&self, node: &str, gpus: u32) {
         self.slurm.change(node, |seen| seen.gpus = Some(gpus));
     }
 
-    async fn run(&mut self, seconds: u64) {
+    pub(super) async fn run(&mut self, seconds: u64) {
         for _ in 0..seconds / 10 {
             self.fleet.run(10).await;
         }
     }
 
     /// Reboots a node that is being drained, after which Slurm offers `gpus` of its GPUs.
-    async fn reboot(&mut self, node: &str, gpus: u32) {
+    pub(super) async fn reboot(&mut self, node: &str, gpus: u32) {
         self.run(30).await;
         self.offer(node, gpus);
         self.fleet.answer(node, "reboot", "").await;
@@ -87,7 +91,7 @@ impl Cluster {
     }
 
     /// Boots the requested machine, whose agent reports no problem. Returns its node ID.
-    async fn boot(&mut self) -> String {
+    pub(super) async fn boot(&mut self) -> String {
         let node = format!("m-{}", self.fleet.requested().remove(0));
         self.fleet.boot_requested().await;
         self.fleet.report(&node, vec![]).await;

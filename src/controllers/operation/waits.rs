@@ -4,14 +4,11 @@ use std::time::Duration;
 
 use navarch_fleet::{
     Cause, FleetState, Gate, GateRule, JobRule, LogTime, Node, Observed, Occupancy, Operation,
-    OperationState, SchedulingState, Step,
+    OperationState, Problem, ProblemKind, SchedulingState, Step,
 };
 use navarch_proto::fleet::Witness;
 
-use crate::{
-    alert::alert_rules::{AlertSource, Condition},
-    scheduler::schedulers::Schedulers,
-};
+use crate::{alert::sources::ProblemSource, scheduler::schedulers::Schedulers};
 
 /// How long a wait without a deadline lasts before it raises an alert: one hour.
 const LONG_MS: u64 = 3_600_000;
@@ -21,17 +18,15 @@ const STUCK_FOR: Duration = Duration::from_mins(1);
 /// The source of the `waiting` alerts.
 pub(crate) struct Waits(pub(crate) Schedulers);
 
-impl AlertSource for Waits {
-    fn conditions(&self, fleet: &FleetState, now_ms: u64) -> Vec<Condition> {
+impl ProblemSource for Waits {
+    fn problems(&self, fleet: &FleetState, now_ms: u64) -> Vec<Problem> {
         let now = LogTime::from_ms(now_ms);
         let mut gate = fleet.gate(now);
         let waits = fleet.tracked_nodes().filter_map(|node| {
             let (text, lasting) = self
                 .for_work(fleet, node, now)
                 .or_else(|| Some((for_step(fleet, &mut gate, node, now)?, Duration::ZERO)))?;
-            let (key, subject) =
-                (format!("waiting/{}", node.number.0), format!("node/{}", node.id));
-            Some(Condition { key, subject, text, lasting })
+            Some(Problem::of_node(ProblemKind::Waiting, node, text).confirm_after(lasting))
         });
         waits.filter(|_| JobRule::Alert.is_enforced()).collect()
     }
@@ -96,13 +91,11 @@ fn describe(node: &Node, seen: &Observed, deadline: Option<LogTime>) -> String {
     let limit =
         if deadline.is_some() { "after its deadline" } else { "without a running deadline" };
     let obstacle = seen.obstacle.as_ref().map(|why| format!(": {why}")).unwrap_or_default();
-    format!(
-        "{who} of node {id} is waiting {limit} for {work}{obstacle}; see `navarch explain node {id}`"
-    )
+    format!("{who} of node {id} is waiting {limit} for {work}{obstacle}")
 }
 
 /// Describes an operation that has made no progress for an hour, unless it waits for a time or for
-/// an operator who has stopped it. Breakers and blocked operations have alerts of their own.
+/// an operator who has stopped it. Stopped and blocked operations are problems of their own.
 fn for_step(fleet: &FleetState, gate: &mut Gate<'_>, node: &Node, now: LogTime) -> Option<String> {
     let operation = node.operation().filter(|one| one.state == OperationState::Running)?;
     let step = operation.step().filter(|step| !step.is_passive() && *step != Step::Check)?;

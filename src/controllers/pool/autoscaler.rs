@@ -71,10 +71,10 @@ impl Autoscaler {
     }
 }
 
-/// Returns the configured pools that are not retiring.
+/// Returns the configured pools that are neither retiring nor external.
 fn pools(fleet: &FleetState) -> impl Iterator<Item = &PoolSpec> {
     let all = fleet.spec().map_or(&[][..], |spec| &spec.pools);
-    all.iter().filter(|pool| !pool.retiring)
+    all.iter().filter(|pool| !pool.retiring && pool.external.is_none())
 }
 
 fn plan(
@@ -126,7 +126,7 @@ fn plan(
         // The target is not raised for unhealthy nodes while a breaker is open, because they may
         // have recovered by the time it closes.
         let stopped = fleet.pool_stopped_by(name, now.fleet).is_some();
-        let waits = pool.paused || (decision.cause == Cause::Repair && stopped);
+        let waits = fleet.is_paused(name) || (decision.cause == Cause::Repair && stopped);
         let decided = proposal(pool, view.limits, decision).filter(|_| !waits)?;
         let inputs = Some(DecisionInputs { demand, ..to_inputs(&view, gates) });
         Some(Kind::SetPoolTarget(SetPoolTarget { inputs, ..decided }))

@@ -21,7 +21,9 @@ pub(crate) struct Retirement {
 impl Retirement {
     fn plan(&mut self, fleet: &FleetState, now_ms: u64) -> Vec<Kind> {
         let Some(spec) = fleet.spec() else { return Vec::new() };
-        let empty = |pool: &str| fleet.pool_counts(pool).occupancy() == 0;
+        let empty = |pool: &str| {
+            fleet.member_count(pool).unwrap_or(fleet.pool_counts(pool).occupancy()) == 0
+        };
         let pools = spec.pools.iter().filter(|pool| pool.retiring && empty(&pool.name));
         let mut steps: Vec<Kind> =
             pools.map(|pool| Kind::RemovePool(RemovePool { pool: pool.name.clone() })).collect();

@@ -57,7 +57,9 @@ impl ScaleDown {
     fn plan(&self, fleet: &FleetState, now_ms: u64) -> Vec<Kind> {
         let (mut steps, mut kept) = (Vec::new(), Kept::new());
         for spec in fleet.spec().map_or(&[][..], |spec| &spec.pools) {
-            let Some(pool) = fleet.pool(&spec.name).filter(|pool| !pool.paused) else { continue };
+            let Some(pool) = fleet.pool(&spec.name).filter(|_| !fleet.is_paused(&spec.name)) else {
+                continue;
+            };
             let answer = self.schedulers.of(fleet, &pool.name, now_ms);
             let view = match &answer {
                 SchedulerAnswer::NotYet => continue,

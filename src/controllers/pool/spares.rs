@@ -10,8 +10,12 @@ use navarch_store::{
 };
 
 use crate::{
+    check::workload::Workload as _,
     periods::IDLE_PERIOD,
-    scheduler::schedulers::{SchedulerAnswer, Schedulers},
+    scheduler::{
+        schedulers::{SchedulerAnswer, Schedulers},
+        workload::KnownWork,
+    },
 };
 
 /// The controller that keeps a pool's in-service node count at its target, by activating spares and
@@ -30,7 +34,7 @@ impl Spares {
     /// Returns at most one change to the pool's spares, because each change affects the other pools
     /// that share those spares.
     fn next_step(&self, fleet: &FleetState, name: &str, now_ms: u64) -> Option<Kind> {
-        let pool = fleet.pool(name).filter(|pool| !pool.paused)?;
+        let pool = fleet.pool(name).filter(|_| !fleet.is_paused(name))?;
         if fleet.vacancies(pool) > 0 {
             let shared = || self.best_spare(fleet, lender(fleet, pool, now_ms)?, pool, now_ms);
             let node_id = self.best_spare(fleet, pool, pool, now_ms).or_else(shared)?;
@@ -39,6 +43,10 @@ impl Spares {
         if fleet.spares_to_reserve(pool) == 0 {
             let node_id = fleet.misplaced_spare(pool)?.id.to_string();
             return Some(Kind::ActivateSpare(ActivateSpare { node_id, pool: name.to_owned() }));
+        }
+        if fleet.external_pool(name).is_some() {
+            let node_id = self.idle_member(fleet, name, LogTime::from_ms(now_ms))?;
+            return Some(Kind::ReserveSpare(ReserveSpare { node_id }));
         }
         let last_seen = |node: &Node| self.liveness.last_seen(fleet, node.number);
         let mut machines = removal_order(fleet, name, pool.target, last_seen);
@@ -53,6 +61,20 @@ impl Spares {
         let node_id =
             nodes.find(|node| fleet.is_serving(node) && may_become_spare(node))?.id.to_string();
         Some(Kind::ReserveSpare(ReserveSpare { node_id }))
+    }
+
+    /// Returns an idle node of an external pool, from the network domain with the fewest spares.
+    fn idle_member(&self, fleet: &FleetState, pool: &str, now: LogTime) -> Option<String> {
+        let work = KnownWork(Arc::clone(&self.liveness), self.schedulers.clone());
+        let may_become_spare = fleet.may_become_spare(pool);
+        let covered: Vec<_> = fleet.ready_spares(pool).map(|one| one.nearest_domain()).collect();
+        let idle = fleet.nodes_in_pool(pool).filter(|node| {
+            fleet.is_serving(node) && may_become_spare(node) && work.is_idle(fleet, node, now)
+        });
+        let best = idle.min_by_key(|node| {
+            covered.iter().filter(|domain| **domain == node.nearest_domain()).count()
+        });
+        best.map(|node| node.id.to_string())
     }
 
     /// Returns the spare that is nearest in the network to the failed nodes. Ties go to the latest

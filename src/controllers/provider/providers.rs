@@ -136,6 +136,21 @@ impl Providers {
         let Some(spec) = fleet.provider_spec(name) else {
             return Err(format!("provider {name:?} is not configured"));
         };
+        self.client(spec)
+    }
+
+    /// Returns a client for an AWS region, with the credentials in this replica's environment.
+    pub(crate) fn aws_in(&self, region: &str) -> Result<Arc<RateLimitedProvider>, String> {
+        self.client(&ProviderSpec {
+            name: format!("aws-group in {region}"),
+            r#type: "aws".to_owned(),
+            region: region.to_owned(),
+            ..ProviderSpec::default()
+        })
+    }
+
+    fn client(&self, spec: &ProviderSpec) -> Result<Arc<RateLimitedProvider>, String> {
+        let name = spec.name.as_str();
         let mut built = self.built.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some((known, provider)) = built.get(name)
             && is_same_cloud(known, spec)

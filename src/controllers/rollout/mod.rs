@@ -4,3 +4,6 @@ pub(crate) mod rollouts;
 
 #[cfg(test)]
 pub(crate) mod rollouts_test;
+
+#[cfg(test)]
+pub(crate) mod expected_driver_test;

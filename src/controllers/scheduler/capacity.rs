@@ -17,6 +17,9 @@ const MAX_SHAPES: usize = 16;
 pub(super) fn partition<'a>(fleet: &FleetState, spec: &'a PoolSpec) -> &'a str {
     let notifier = fleet.pool(&spec.name).and_then(|pool| fleet.notifier_of(Some(&pool.name)));
     match spec.workload.as_ref().map_or("", |workload| workload.partition.as_str()) {
+        "" if let Some(one) = spec.external.as_ref().filter(|one| !one.partition.is_empty()) => {
+            &one.partition
+        }
         "" if notifier.is_some_and(|notifier| notifier.slurm.is_some()) => &spec.name,
         named => named,
     }

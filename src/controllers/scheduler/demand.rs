@@ -158,7 +158,7 @@ impl PoolMemories {
 fn is_stalled(fleet: &FleetState, spec: &PoolSpec) -> bool {
     fleet.pool(&spec.name).is_some_and(|pool| {
         let is_short = fleet.pool_counts(&spec.name).size() < pool.target;
-        pool.paused || (is_short && !pool.held_reason.is_empty())
+        fleet.is_paused(&spec.name) || (is_short && !pool.held_reason.is_empty())
     })
 }
 

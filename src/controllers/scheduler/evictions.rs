@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use navarch_fleet::{FleetState, Gate, LogTime, Node, Permission};
+use navarch_fleet::{FleetState, Gate, LogTime, Mode, Node, Permission};
 use navarch_proto::timestamp::to_unix_ms;
 use navarch_scheduler::{Ending, SchedulerNode, Work};
 
@@ -104,6 +104,7 @@ impl Planner<'_> {
     ) -> Orders {
         let mut orders = Orders::default();
         if !node.wants_attention()
+            || self.fleet.mode_of(node) == Mode::Observe
             || (seen.cordoned_by_us.is_none() && seen.cordoned_by_others.is_none())
         {
             return orders;

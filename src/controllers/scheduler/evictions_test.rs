@@ -144,3 +144,13 @@ async fn jobs_that_start_and_end_on_healthy_nodes_write_nothing_to_the_log() {
     }
     assert_eq!(world.fleet.leader("test").view().index, index);
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn job_that_starts_after_a_fault_is_not_recorded_as_hit() {
+    let mut world = running(vec![job("17", 4)], 0);
+    world.report_xid(48);
+    world.orders_within(15).await;
+    world.slurm.change("n1", |node| node.work.push(job("18", 4)));
+    world.orders_within(180).await;
+    assert_eq!(world.records(), [("job 17".to_owned(), JobOutcome::Hit)]);
+}

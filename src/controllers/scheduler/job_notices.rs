@@ -7,7 +7,7 @@ use std::{
 
 use futures::{StreamExt as _, stream};
 use navarch_fleet::{
-    Feature, FleetState, LogTime, Node, SchedulingState, describe_outcome,
+    Feature, FleetState, LogTime, Mode, Node, SchedulingState, describe_outcome,
     limits::MAX_JOBS_PER_ENTRY,
 };
 use navarch_proto::{
@@ -44,12 +44,18 @@ impl Notice {
     }
 }
 
+fn is_same(one: &Work, other: &Work) -> bool {
+    (&one.id, &one.attempt) == (&other.id, &other.attempt)
+}
+
 /// What this leader remembers about the jobs of one scheduler.
 #[derive(Default)]
 pub(super) struct JobNotices {
     previous: Option<Arc<SchedulerView>>,
     /// By node ID, the jobs that have left, with the time of the first poll without them.
     departed: BTreeMap<String, Vec<(u64, Work)>>,
+    /// By node ID, the jobs that have started, with the time of the last poll without them.
+    arrived: BTreeMap<String, Vec<(u64, Work)>>,
     /// The notices that still apply and were sent. The log has them too, from feature level 3 on.
     sent: BTreeSet<Key>,
     /// The signals that are recorded, but that the scheduler has not accepted.
@@ -57,22 +63,22 @@ pub(super) struct JobNotices {
 }
 
 impl JobNotices {
-    /// Notes the jobs that have left their nodes since the previous poll.
+    /// Notes the jobs that have left their nodes or started since the previous poll.
     pub(super) fn compare(&mut self, view: &Arc<SchedulerView>) {
-        self.departed.retain(|_, jobs| {
-            jobs.retain(|(at_ms, _)| view.at_ms < at_ms.saturating_add(REMEMBER_MS));
-            !jobs.is_empty()
-        });
         let Some(previous) = self.previous.replace(Arc::clone(view)) else { return };
-        for id in previous.indexes.keys() {
-            let now = view.node(id).map_or(&[][..], |seen| &seen.work);
-            let stays = |job: &Work| {
-                now.iter().any(|one| (&one.id, &one.attempt) == (&job.id, &job.attempt))
-            };
-            for job in
-                previous.node(id).into_iter().flat_map(|seen| &seen.work).filter(|job| !stays(job))
-            {
-                self.departed.entry(id.clone()).or_default().push((view.at_ms, job.clone()));
+        for (changes, with, without) in
+            [(&mut self.departed, &previous, view), (&mut self.arrived, view, &previous)]
+        {
+            changes.retain(|_, jobs| {
+                jobs.retain(|(at_ms, _)| view.at_ms < at_ms.saturating_add(REMEMBER_MS));
+                !jobs.is_empty()
+            });
+            for id in with.indexes.keys() {
+                let others = without.node(id).map_or(&[][..], |seen| &seen.work);
+                let jobs = with.node(id).into_iter().flat_map(|seen| &seen.work);
+                for job in jobs.filter(|job| !others.iter().any(|one| is_same(one, job))) {
+                    changes.entry(id.clone()).or_default().push((without.at_ms, job.clone()));
+                }
             }
         }
     }
@@ -96,7 +102,15 @@ impl JobNotices {
         {
             let departed = self.departed.get(node.id.as_str()).into_iter().flatten();
             let crashed = departed.filter(|(at_ms, _)| *at_ms >= failed_at_ms(fault));
-            for job in crashed.map(|(_, job)| job).chain(&seen.work).filter(|job| !job.has_returned)
+            // Jobs keep starting on a faulty node in observe mode.
+            let is_later = |job: &Work| {
+                let mut arrived = self.arrived.get(node.id.as_str()).into_iter().flatten();
+                arrived.any(|(at_ms, one)| *at_ms > fault.first_seen.as_ms() && is_same(one, job))
+            };
+            for job in crashed
+                .map(|(_, job)| job)
+                .chain(&seen.work)
+                .filter(|job| !job.has_returned && !is_later(job))
             {
                 add(job, JobOutcome::Hit, fault.message.to_string());
             }
@@ -153,6 +167,10 @@ impl JobNotices {
         if flow.is_break() || report.failed > failed || leader.check_lease().is_err() {
             return;
         }
+        // The jobs of an observed node are recorded, but their owners get no message.
+        notices.retain(|one| {
+            fleet.node(&one.record.node_id).is_some_and(|node| fleet.mode_of(node) > Mode::Observe)
+        });
         let calls: Vec<_> = notices.iter().map(|notice| deliver(scheduler, notice)).collect();
         let results: Vec<_> = stream::iter(calls).buffer_unordered(CALLS).collect().await;
         for (key, failure) in results {

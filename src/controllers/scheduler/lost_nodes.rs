@@ -3,7 +3,7 @@
 
 use std::{collections::BTreeMap, fmt, time::Duration};
 
-use navarch_fleet::{FleetState, Instance, Liveness, Node, PoolName};
+use navarch_fleet::{FleetState, Instance, Liveness, Node, PoolName, Problem, ProblemKind};
 
 use super::{
     occupation::describe_work,
@@ -11,7 +11,7 @@ use super::{
     testimony::{WORK_ENDS_WITHIN_MS, is_acted_on},
     view::SchedulerView,
 };
-use crate::alert::alert_rules::{AlertSource, Condition};
+use crate::alert::sources::ProblemSource;
 
 /// How long a poll must fail, or a cordon stay unapplied, before an alert fires.
 const BRIEF: Duration = Duration::from_secs(60);
@@ -190,27 +190,23 @@ impl Schedulers {
     }
 }
 
-impl AlertSource for Schedulers {
-    fn conditions(&self, fleet: &FleetState, now_ms: u64) -> Vec<Condition> {
-        let mut conditions = Vec::new();
+impl ProblemSource for Schedulers {
+    fn problems(&self, fleet: &FleetState, now_ms: u64) -> Vec<Problem> {
+        let mut problems = Vec::new();
         for node in fleet.inactive_nodes().filter(|node| !node.is_gone()) {
             let Some(protection) = self.protection(fleet, node, now_ms) else { continue };
-            let prefix = format!("agent-lost/{}/", node.number.0);
+            let problem = Problem::of_node(ProblemKind::AgentLost, node, protection.describe(node));
+            let key = |cause: &str| format!("{}/{cause}", problem.key);
             if let Some((cause, lasting)) = protection.alert() {
-                let (key, subject) = (format!("{prefix}{cause}"), format!("node/{}", node.id));
-                conditions.push(Condition {
-                    key,
-                    subject,
-                    text: protection.describe(node),
-                    lasting,
-                });
+                problems
+                    .push(Problem { key: key(cause), ..problem.clone() }.confirm_after(lasting));
             }
-            // An alert keeps firing while there is no fresh poll result, for example after a leader
-            // change.
+            // A problem lasts while there is no fresh poll result, for example after a leader change.
             if matches!(protection, Protection::NotPolled | Protection::NoResponse(_)) {
-                conditions.extend(Condition::still_firing(fleet, &prefix));
+                let causes = ["busy", "unidentified", "unknown", "not-cordoned"].into_iter();
+                problems.extend(causes.filter_map(|cause| fleet.last_known_problem(&key(cause))));
             }
         }
-        conditions
+        problems
     }
 }

@@ -69,6 +69,11 @@ impl Fixture {
                 missing_instances: MissingInstances::default(),
                 schedulers: schedulers.clone(),
             }),
+            Box::new(super::silences::Silences {
+                liveness: liveness(),
+                missing_instances: MissingInstances::default(),
+                schedulers: schedulers.clone(),
+            }),
             Box::new(Replacer::new(providers(), liveness()).with_schedulers(schedulers.clone())),
             Box::new(
                 StaleInstances::new(liveness(), providers()).with_schedulers(schedulers.clone()),
@@ -134,7 +139,7 @@ async fn node_without_heartbeats_keeps_its_job_while_it_responds_to_the_schedule
         assert_eq!(world.slurm.take_calls(), ["hold n1: no heartbeat"]);
         let text = "node m-i1 sends no heartbeats, and is neither restarted nor replaced: Slurm reports the node as alive and running \
                     job 17; check the agent on the machine";
-        assert_eq!(world.alerts(), [text]);
+        assert_eq!(world.alerts(), [format!("{text}; next: `navarch explain node m-i1`")]);
         assert_eq!(world.fleet.events("alert"), ["alert-firing"], "also with a new leader");
         assert_eq!(&*world.fleet.fleet().pool("a").unwrap().replacement_held, text);
         world.slurm.run("n1", &[]);
@@ -163,7 +168,7 @@ async fn lost_node_is_not_restarted_or_replaced_while_the_workload_scheduler_is_
     assert!(!world.is_touched());
     assert!(
         world.alerts()[0]
-            .ends_with("the node's jobs are unknown (Slurm: slurmctld does not answer)")
+            .contains("the node's jobs are unknown (Slurm: slurmctld does not answer)")
     );
     world.slurm.silence(false);
     world.run(15).await;
@@ -274,4 +279,30 @@ async fn earlier_deadline_of_an_operator_ends_a_repairs_wait_for_a_job() {
     world.slurm.run("n2", &[]);
     world.run(20).await;
     assert!(!world.fleet.instance("i2").is_live());
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn silent_node_counts_as_down_only_while_its_scheduler_agrees() {
+    let mut world = Fixture::new(pool("a", 10, 10)).await;
+    let incident = |world: &Fixture| {
+        let fleet = world.fleet.fleet();
+        let now = navarch_fleet::LogTime::from_ms(world.fleet.leader("test").now_ms());
+        let one = fleet.incident(fleet.open_incident_id("m-i1").unwrap(), now).unwrap();
+        (one.class, one.failure_ms / 60_000)
+    };
+    world.run(600).await;
+    assert_eq!(incident(&world), ("unobserved".to_owned(), 0));
+    world.slurm.change("n1", |node| node.is_responding = false);
+    world.run(90).await;
+    world.start_controllers();
+    world.slurm.silence(true);
+    world.run(60).await;
+    assert_eq!(incident(&world), ("unreachable".to_owned(), 2), "also with a new leader");
+    world.slurm.silence(false);
+    world.slurm.change("n1", |node| node.is_responding = true);
+    world.run(120).await;
+    let recovered = incident(&world);
+    world.run(600).await;
+    assert_eq!(incident(&world), recovered);
+    assert_eq!(world.fleet.fleet().open_incident_id("m-i2"), None);
 }

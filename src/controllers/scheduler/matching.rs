@@ -3,7 +3,7 @@ use std::{
     sync::Arc,
 };
 
-use navarch_fleet::{FleetState, Node, SchedulingState};
+use navarch_fleet::{FleetState, Mode, Node, SchedulingState};
 use navarch_proto::fleet::NotifierSpec;
 use navarch_scheduler::{SchedulerNode, Snapshot};
 
@@ -39,7 +39,11 @@ pub(super) fn view(
         }
     }
     keep_best(matches, &mut view.indexes, &mut snapshot.nodes, cordoned_before);
-    let hosts = hosts(fleet, spec, &view);
+    let hosts = hosts(fleet.nodes().filter(|node| {
+        is_live(node)
+            && !view.indexes.contains_key(node.id.as_str())
+            && fleet.notifier_of(node.pool.as_ref()) == Some(spec)
+    }));
     let by_host = |seen: &SchedulerNode| {
         let mut names = seen.hosts.iter().chain([&seen.name]);
         names.find_map(|name| hosts.get(&host_name(name))?.as_deref())
@@ -49,7 +53,8 @@ pub(super) fn view(
     let matches = unknown.into_iter().filter_map(named).collect();
     keep_best(matches, &mut view.indexes, &mut snapshot.nodes, cordoned_before);
     let known: BTreeSet<usize> = view.indexes.values().copied().collect();
-    view.gone.retain(|index| !known.contains(index));
+    view.gone
+        .retain(|index| !known.contains(index) && !is_observed(fleet, &snapshot.nodes[*index]));
     let nodes = snapshot.nodes.iter_mut().enumerate();
     for (index, seen) in nodes.filter(|(_, seen)| seen.is_there && !seen.work.is_empty()) {
         // If a new machine has reused this scheduler node's address, the jobs may be on either
@@ -132,27 +137,32 @@ fn by_id<'a>(fleet: &'a FleetState, spec: &NotifierSpec, seen: &SchedulerNode) -
     if is_gone { Match::Gone } else { Match::Unknown }
 }
 
+/// Returns whether a scheduler node's machine was in a pool that is in observe mode.
+fn is_observed(fleet: &FleetState, seen: &SchedulerNode) -> bool {
+    let instances = seen.machine_ids.iter().filter_map(|id| fleet.find_instance(id));
+    let mut specs = instances.filter_map(|one| fleet.pool_spec(one.pool.as_str()));
+    specs.any(|spec| Mode::of(spec) == Mode::Observe)
+}
+
 fn is_live(node: &Node) -> bool {
     node.administrative != SchedulingState::Terminated
 }
 
 /// Maps the host names and addresses of unmatched fleet nodes to their node IDs. A name that
 /// several nodes share maps to `None`.
-fn hosts(
-    fleet: &FleetState,
-    spec: &NotifierSpec,
-    view: &SchedulerView,
+pub(super) fn hosts<'a>(
+    open: impl Iterator<Item = &'a Arc<Node>>,
 ) -> BTreeMap<String, Option<String>> {
     let mut hosts: BTreeMap<String, Option<String>> = BTreeMap::new();
-    let open = fleet.nodes().filter(|node| {
-        is_live(node)
-            && !view.indexes.contains_key(node.id.as_str())
-            && fleet.notifier_of(node.pool.as_ref()) == Some(spec)
-    });
     for node in open {
         let metadata = node.inventory().metadata.unwrap_or_default();
-        let mut names = [metadata.hostname, metadata.internal_ip].map(|name| host_name(&name));
-        names.sort();
+        // The ID of a machine that Navarch did not launch may be its name in Slurm.
+        let id = if node.instance_id.is_none() { node.id.as_str() } else { "" };
+        let names = BTreeSet::from([
+            host_name(&metadata.hostname),
+            host_name(&metadata.internal_ip),
+            id.to_ascii_lowercase(),
+        ]);
         for name in names.into_iter().filter(|name| !name.is_empty()) {
             let one = Some(node.id.as_str().to_owned());
             hosts.entry(name).and_modify(|known| *known = None).or_insert(one);
@@ -163,7 +173,7 @@ fn hosts(
 
 /// Normalizes a host name by removing its domain, because host names are not always reported with a
 /// domain. An IP address is kept whole.
-fn host_name(name: &str) -> String {
+pub(super) fn host_name(name: &str) -> String {
     let is_address = name.parse::<std::net::IpAddr>().is_ok();
     let short = if is_address { name } else { name.split('.').next().unwrap_or(name) };
     short.to_ascii_lowercase()

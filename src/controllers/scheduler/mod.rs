@@ -6,6 +6,7 @@
 //! |---|---|
 //! | `schedulers` | `Schedulers`: each scheduler's latest poll result, shared by all controllers |
 //! | `matching` | matches scheduler nodes to fleet nodes |
+//! | `members` | the controller that assigns nodes to external pools |
 //! | `occupation` | whether a machine is idle, busy or cordoned by an operator |
 //! | `lost_nodes` | `Protection`: why a machine without an agent must not be disrupted |
 //! | `testimony` | a scheduler's answer to whether a node has work |
@@ -15,28 +16,42 @@
 //! | `scheduler_nodes` | the controller that polls each scheduler |
 //! | `pass` | one poll: syncs cordons and drains, and removes terminated nodes |
 //! | `readiness` | failed launches and faults of nodes that the scheduler cannot use |
+//! | `automatic_cordons` | ends a health check's cordon after a repair |
+//! | `gpu_clients` | pauses the GPU Operator's daemons during a reset |
+//! | `device_plugins` | restarts a device plugin that withholds good GPUs |
 //! | `capacity` | what a pool's machines can run, and how they are used |
-//! | `health_conditions` | publishes node health to the scheduler |
+//! | `neighbors` | what autoscalers and the GPU Operator are doing with a node |
+//! | `removals` | finds the nodes that their owner has removed |
+//! | `node_marks`, `node_events` | publishes conditions, protection and events to the scheduler |
 //! | `demand` | the number of machines that a pool's work needs |
 //! | `view` | `SchedulerView`: the result of one poll |
 //! | `node_labels` | the controller for topology labels |
 //! | `job_results` | the controller for finished jobs |
 
+mod automatic_cordons;
 mod capacity;
 mod demand;
+mod device_plugins;
 mod evictions;
-mod health_conditions;
+mod gpu_clients;
 mod job_notices;
 pub(crate) mod job_results;
 pub(crate) mod lost_nodes;
 mod matching;
+pub(crate) mod members;
+pub(crate) mod neighbors;
+mod node_events;
 pub(crate) mod node_labels;
+mod node_marks;
 mod node_steps;
 pub(crate) mod occupation;
 mod pass;
+pub(crate) mod problems;
 mod readiness;
+pub(crate) mod removals;
 pub(crate) mod scheduler_nodes;
 pub(crate) mod schedulers;
+pub(crate) mod silences;
 mod testimony;
 pub(crate) mod view;
 pub(crate) mod workload;
@@ -49,6 +64,10 @@ mod job_results_test;
 mod lost_nodes_test;
 #[cfg(test)]
 mod matching_test;
+#[cfg(test)]
+mod members_test;
+#[cfg(test)]
+mod modes_test;
 #[cfg(test)]
 mod readiness_test;
 #[cfg(test)]

@@ -2,7 +2,7 @@ use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use futures::future::join_all;
-use navarch_fleet::{Feature, FleetState, LocationSource};
+use navarch_fleet::{Feature, FleetState, LocationSource, Mode};
 use navarch_provider::{MachineLocation, location_queries::location_records};
 use navarch_scheduler::kubernetes::{labeled_location, needs_labels, topology_labels};
 use navarch_store::leader::{Controller, LeaderSession, Report};
@@ -45,6 +45,7 @@ impl Controller for NodeLabels {
                 reported.push((&**node, location.path, location.nvlink_domain));
                 let pool = node.pool.as_ref().and_then(|pool| fleet.pool_spec(pool.as_str()));
                 let topology = pool.and_then(|pool| pool.topology.as_ref());
+                let topology = topology.filter(|_| fleet.mode_of(node) > Mode::Observe);
                 let prefix = topology.map_or("", |topology| &topology.label_prefix);
                 let wanted = topology_labels(prefix, node.path(), node.nvlink_domain());
                 if changes.len() < NODES_PER_PASS && needs_labels(seen, &wanted) {

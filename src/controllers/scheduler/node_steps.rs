@@ -1,8 +1,10 @@
-use navarch_fleet::{Feature, FleetState, LogTime, Node, Observed, Permission, SchedulingState};
+use navarch_fleet::{
+    Feature, FleetState, LogTime, Mode, Node, Observed, Permission, SchedulingState,
+};
 use navarch_proto::fleet::{SchedulerNodeRecord, UncordonNode, proposal::Kind};
-use navarch_scheduler::SchedulerNode;
+use navarch_scheduler::{DriverUpgrade, SchedulerNode};
 
-use super::{occupation::describe_work, testimony::is_acted_on};
+use super::{occupation::describe_work, testimony::is_acted_on, view::SchedulerView};
 use crate::operation::drain::drains::{accept, conclude};
 
 /// A request to the scheduler about one node.
@@ -40,16 +42,18 @@ pub(super) fn plan(
     fleet: &FleetState,
     node: &Node,
     seen: &SchedulerNode,
-    scheduler: &str,
+    view: &SchedulerView,
     draining: Option<Draining>,
 ) -> NodePlan {
     let (ours, others) = (seen.cordoned_by_us.is_some(), seen.cordoned_by_others.as_deref());
     let is_held = ours || others.is_some();
+    let is_opened = view.opened.contains(node.id.as_str());
     let is_out = match node.administrative {
+        _ if is_opened => false,
         SchedulingState::Cordoned | SchedulingState::Draining(_) => true,
         // An unhealthy node is cordoned immediately, because its drain may wait for a replacement
         // or the disruption budget and new jobs would fail meanwhile.
-        SchedulingState::Active => node.health.latched,
+        SchedulingState::Active => node.health.latched && fleet.mode_of(node) > Mode::Observe,
         SchedulingState::Terminated => false,
     };
     let drain = node.administrative.unfinished_drain();
@@ -67,15 +71,23 @@ pub(super) fn plan(
         is_automatic: fleet.supports(Feature::SchedulerReadiness)
             && seen.is_cordoned_automatically
             && manual.is_none(),
-        not_ready: None,
+        ..SchedulerNodeRecord::default()
     };
     let was_cordoned = !seen.was_never_cordoned
         && node.scheduler.as_ref().is_some_and(|record| record.cordoned_by_us);
     let has_old_reason =
         seen.cordoned_by_us.as_deref().is_some_and(|reason| reason != node.reason());
     let (call, step) = match (is_out, is_held) {
+        _ if fleet.mode_of(node) == Mode::Observe => (ours.then_some(Call::Release), None),
+        // The taint would keep the new driver's Pods out. The upgrade's own cordon keeps jobs out.
+        (true, true) if seen.ownership.driver_upgrade == Some(DriverUpgrade::StartingDaemons) => {
+            (ours.then_some(Call::Release), None)
+        }
+        (true, true) if seen.ownership.driver_upgrade.is_some() && !ours => {
+            (Some(Call::Hold(node.reason().to_owned())), None)
+        }
         (true, false) if was_cordoned && node.spare_since.is_none() => {
-            (None, Some(resumed(fleet, node, scheduler)))
+            (None, Some(resumed(fleet, node, view.name)))
         }
         (true, false) => (Some(Call::Hold(node.reason().to_owned())), None),
         // A lost node is restarted or replaced once it is idle, so it is cordoned in the scheduler
@@ -83,6 +95,8 @@ pub(super) fn plan(
         (false, _) if is_acted_on(fleet, node) => {
             ((!is_held).then(|| Call::Hold(node.reason().to_owned())), None)
         }
+        // The record changes first, so that no leader takes the release for an operator's.
+        (false, _) if is_opened && was_cordoned => (None, None),
         (false, _) if ours => ((!may_be_next_spare(fleet, node)).then_some(Call::Release), None),
         (false, _) => (None, None),
         (true, true) if has_old_reason && drain.is_none_or(|drain| !drain.accepted) => {

@@ -38,6 +38,11 @@ impl SchedulerView {
             Some(seen) if !seen.work.is_empty() => Occupation::Busy,
             Some(seen) if seen.protection.is_some() => Occupation::Protected,
             Some(_) if is_not_ready => Occupation::NotReady,
+            Some(seen)
+                if seen.liftable.is_some() && node.is_some_and(|node| !is_by_hand(fleet, node)) =>
+            {
+                Occupation::NotReady
+            }
             Some(seen) if seen.cordoned_by_others.is_some() => Occupation::CordonedByOthers,
             Some(_) if node.is_some_and(|node| is_by_hand(fleet, node)) => {
                 Occupation::CordonedByOthers
@@ -167,6 +172,9 @@ impl SchedulerView {
 
 fn is_of_pool(fleet: &FleetState, pool: &str, seen: &SchedulerNode) -> bool {
     let Some(spec) = fleet.pool_spec(pool) else { return false };
+    if spec.external.as_ref().is_some_and(|external| super::members::selects(external, seen)) {
+        return true;
+    }
     let labels = spec.workload.as_ref().map(|one| &one.node_labels).filter(|all| !all.is_empty());
     let has = |(name, value)| seen.labels.get(name) == Some(value);
     // A scheduler node that is in no Slurm partition is matched to a pool by its labels.

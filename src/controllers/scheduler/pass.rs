@@ -18,13 +18,18 @@ use navarch_scheduler::{Ending, Eviction, Scheduler, SchedulerError, SchedulerNo
 use navarch_store::leader::{LeaderSession, Report};
 
 use super::{
+    automatic_cordons,
     demand::PoolMemories,
+    device_plugins::DevicePlugins,
     evictions::{Evicted, Orders, Planner},
-    health_conditions::HealthConditions,
+    gpu_clients,
     job_notices::JobNotices,
     matching,
+    node_events::NodeEvents,
+    node_marks,
     node_steps::{Call, Draining, NodePlan, plan},
     readiness::{Joined, Observed},
+    removals::Removals,
     schedulers::Schedulers,
     view::SchedulerView,
 };
@@ -55,13 +60,17 @@ pub(super) struct Memory {
     /// What the scheduler was asked to evict, by node ID.
     evicted: BTreeMap<String, Evicted>,
     notices: JobNotices,
-    health: HealthConditions,
+    events: NodeEvents,
+    removals: Removals,
+    /// The proposals that remove the nodes that the current poll found to be gone.
+    removed: Vec<Kind>,
     /// The index of the latest fleet event at the time of the last poll.
     pub(super) event_index: u64,
     pub(super) poll_interval: Duration,
     not_ready: Observed,
     joined: Joined,
     pools: PoolMemories,
+    plugins: DevicePlugins,
 }
 
 pub(super) struct Pass {
@@ -70,6 +79,8 @@ pub(super) struct Pass {
     pub(super) scheduler: Result<Arc<dyn Scheduler>, SchedulerError>,
     pub(super) schedulers: Schedulers,
     pub(super) memory: Memory,
+    /// Marks the GPU daemons that this fleet has paused.
+    pub(super) tag: String,
 }
 
 impl Pass {
@@ -103,6 +114,9 @@ impl Pass {
         report.steps = 0;
         if let (Ok(view), Ok(scheduler)) = (view, self.scheduler.clone()) {
             self.follow(&fleet, &view, &*scheduler, &mut report).await;
+            let changes = view.client_changes(&fleet, &self.spec, &self.tag);
+            gpu_clients::apply(&self.leader, &*scheduler, &changes, &self.tag, &mut report).await;
+            self.memory.plugins.restart(&self.leader, &view, &*scheduler, &mut report).await;
         }
         (report, self.memory)
     }
@@ -128,8 +142,12 @@ impl Pass {
         let cordoned = view.snapshot.nodes.iter().filter(|seen| seen.cordoned_by_us.is_some());
         self.memory.cordoned = cordoned.map(|seen| seen.name.clone()).collect();
         let mut view = SchedulerView { at_ms, evicted: self.memory.evicted.clone(), ..view };
+        self.memory.removed =
+            self.memory.removals.assess(fleet, &self.spec, &self.schedulers.liveness, &mut view);
+        view.note_upgrades(fleet);
         view.note_unresponsive(fleet, &self.memory.unresponsive_since_ms);
         self.memory.unresponsive_since_ms.clone_from(&view.unresponsive_since_ms);
+        self.memory.plugins.assess(fleet, &mut view);
         view.note_joined(fleet, &self.memory.joined);
         self.memory.joined.clone_from(&view.joined);
         view.assess_readiness(fleet, &self.spec, &mut self.memory.not_ready);
@@ -165,7 +183,8 @@ impl Pass {
             let evicted = if orders.has_deadline { evicted } else { Evicted::default() };
             tasks.push(Task {
                 seen,
-                plan: plan(fleet, node, seen, view.name, draining),
+                protects: node_marks::protects(fleet, node, seen),
+                plan: plan(fleet, node, seen, view, draining),
                 orders,
                 evicted,
             });
@@ -189,7 +208,9 @@ impl Pass {
             tasks.into_iter().map(|task| task.run(&self.leader, scheduler)).collect();
         let carried: Vec<_> = stream::iter(calls).buffer_unordered(CALLS).collect().await;
         let (mut steps, mut node_records) = (Vec::new(), Vec::new());
-        for (Task { seen: SchedulerNode { name, .. }, plan, orders, evicted }, refused) in carried {
+        for (Task { seen: SchedulerNode { name, .. }, plan, orders, evicted, .. }, refused) in
+            carried
+        {
             if orders.has_deadline || evicted.refusal.is_some() {
                 self.memory.evicted.insert(plan.record.node_id.clone(), evicted);
             }
@@ -201,34 +222,34 @@ impl Pass {
                 }
                 Some(why) => {
                     report.fail(format!("{} node {name}: {why}", view.name));
-                    // A blocked eviction only delays the end of the drain, so the drain is still
-                    // recorded as accepted by the scheduler.
-                    let begun = fleet.node(&record.node_id).filter(|node| matches!(node.administrative, SchedulingState::Draining(drain) if !drain.accepted));
-                    steps.extend(
-                        begun
-                            .filter(|_| matches!(call, Some(Call::Evict(_))))
-                            .map(|node| accept(node)),
-                    );
-                    if record.waits_for.is_empty() {
-                        record.waits_for = match call {
-                            Some(Call::Evict(_)) => format!("an eviction ({why})"),
-                            _ => why.to_string(),
-                        };
-                    }
+                    steps.extend(note_refusal(fleet, call.as_ref(), &why, &mut record));
                 }
             }
             node_records.push(record);
         }
+        automatic_cordons::take_over(
+            &self.leader,
+            fleet,
+            view,
+            scheduler,
+            &mut node_records,
+            report,
+        )
+        .await;
         steps.extend(self.unknown_to(fleet, view, &mut node_records));
         for record in &mut node_records {
             record.not_ready = view.not_ready.get(&record.node_id).cloned();
+            record.activity = view.activity(fleet, &record.node_id).into();
         }
         steps.extend(joins(fleet, &view.joined));
         steps.extend(records(fleet, node_records));
+        steps.append(&mut self.memory.removed);
         let _ = self.leader.apply_steps(steps, report).await;
         self.forget(view, scheduler, report).await;
         if self.leader.check_lease().is_ok() {
-            self.memory.health.update(fleet, view, scheduler, report).await;
+            let fleet = self.leader.view().fleet;
+            node_marks::update(&fleet, view, scheduler, report).await;
+            self.memory.events.send(&fleet, view, scheduler, report).await;
         }
     }
 
@@ -266,7 +287,9 @@ impl Pass {
         let recorded: BTreeSet<String> =
             node_records.iter().map(|record| record.node_id.clone()).collect();
         let has_status = |node: &&Arc<Node>| {
-            node.scheduler.is_some() || view.not_ready.contains_key(node.id.as_str())
+            node.scheduler.is_some()
+                || view.not_ready.contains_key(node.id.as_str())
+                || view.unlisted.contains(node.id.as_str())
         };
         let stale = fleet.nodes().filter(has_status).filter(is_unknown);
         let stale = stale.filter(|node| !recorded.contains(node.id.as_str()));
@@ -299,10 +322,30 @@ impl Pass {
     }
 }
 
+/// Notes a failed call in the node's record. A blocked eviction only delays the end of the drain, so
+/// the drain is still accepted, by the returned proposal.
+fn note_refusal(
+    fleet: &FleetState,
+    call: Option<&Call>,
+    why: &SchedulerError,
+    record: &mut SchedulerNodeRecord,
+) -> Option<Kind> {
+    let is_eviction = matches!(call, Some(Call::Evict(_)));
+    if record.waits_for.is_empty() {
+        record.waits_for =
+            if is_eviction { format!("an eviction ({why})") } else { why.to_string() };
+    }
+    let node = fleet.node(&record.node_id).filter(|_| is_eviction)?;
+    matches!(node.administrative, SchedulingState::Draining(drain) if !drain.accepted)
+        .then(|| accept(node))
+}
+
 /// The scheduler calls for one node.
 struct Task<'a> {
     seen: &'a SchedulerNode,
     plan: NodePlan,
+    /// Whether a cordon also protects the node from autoscalers.
+    protects: bool,
     orders: Orders,
     evicted: Evicted,
 }
@@ -326,7 +369,8 @@ impl Task<'_> {
             }
         }
         self.evicted.held_all_gpus |= refused.is_none() && self.orders.frees_all_gpus;
-        let called = call_scheduler(leader, scheduler, node, self.plan.call.as_ref()).await;
+        let called =
+            call_scheduler(leader, scheduler, node, self.plan.call.as_ref(), self.protects).await;
         if called.is_ok() && matches!(self.plan.call, Some(Call::Evict(Some(_)))) {
             for job in
                 self.seen.work.iter().filter(|job| !job.has_returned && job.stops_by_ms.is_none())
@@ -345,10 +389,14 @@ async fn call_scheduler(
     scheduler: &dyn Scheduler,
     node: &str,
     call: Option<&Call>,
+    protects: bool,
 ) -> Result<(), SchedulerError> {
     let Some(call) = call else { return Ok(()) };
     leader.check_lease().map_err(|doubt| SchedulerError::Failed(doubt.to_string()))?;
     match call {
+        Call::Hold(reason) | Call::UpdateReason(reason) if protects => {
+            scheduler.hold_protected(node, reason).await
+        }
         Call::Hold(reason) | Call::UpdateReason(reason) => scheduler.hold(node, reason).await,
         Call::Release => scheduler.release(node).await,
         Call::Evict(None) => scheduler.evict(node, Eviction::Graceful).await,

@@ -3,11 +3,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use navarch_fleet::{Cause, ConditionSource, Feature, FleetState, Node, Step};
+use navarch_fleet::{
+    Cause, ConditionSource, Feature, FleetState, INSTANCE_LABEL, LogTime, Node, Step,
+};
 use navarch_proto::fleet::{NotReady, NotifierSpec, not_ready::Verdict};
 use navarch_scheduler::SchedulerNode;
 
-use super::view::SchedulerView;
+use super::{
+    automatic_cordons::is_obsolete,
+    view::{PluginState, SchedulerView},
+};
 use crate::reasons::truncate_reason;
 
 /// How long the leader must continuously see a node as not ready before it acts, unless the join
@@ -23,7 +28,7 @@ pub(super) type Joined = BTreeSet<String>;
 impl SchedulerView {
     /// Updates `self.joined` with the nodes that the scheduler can use, and their replacements.
     pub(super) fn note_joined(&mut self, fleet: &FleetState, earlier: &Joined) {
-        let is_usable = |node: &Node| self.problem(fleet, node).is_none();
+        let is_usable = |node: &Node| self.problem(fleet, node).is_none() || self.was_in_use(node);
         let listed = self.indexes.keys().filter_map(|id| fleet.node(id));
         let known = earlier.iter().filter_map(|id| fleet.node(id));
         let new = listed.filter(|node| !node.has_joined_scheduler() && is_usable(node));
@@ -39,6 +44,22 @@ impl SchedulerView {
             joined.extend(heirs.into_iter().map(|node| node.id.to_string()));
         }
         self.joined = joined;
+    }
+
+    /// Returns whether the scheduler evidently used the node before Navarch first saw it broken.
+    fn was_in_use(&self, node: &Node) -> bool {
+        let is_repaired = node.operation().is_some_and(|one| one.goal.repair().is_some());
+        // An orphan has no instance either, but may never have joined.
+        let is_foreign = || {
+            node.instance_id.is_none()
+                && node
+                    .inventory()
+                    .metadata
+                    .is_none_or(|one| !one.labels.contains_key(INSTANCE_LABEL))
+        };
+        self.node(node.id.as_str())
+            .is_some_and(|seen| seen.is_cordoned_automatically || seen.gpu_clients.withheld > 0)
+            && (is_repaired || is_foreign())
     }
 
     /// Returns whether the scheduler is expected to use the node.
@@ -96,6 +117,9 @@ impl SchedulerView {
                 // A node stays marked as faulty during maintenance or another expected outage.
                 let verdict = known.map(NotReady::verdict).filter(|one| *one == Verdict::Fault);
                 not_ready.set_verdict(verdict.unwrap_or_default());
+            } else if self.plugins.contains_key(id) {
+                // The machine is not judged before its device plugin has had a fresh start.
+                not_ready.set_verdict(known.map(NotReady::verdict).unwrap_or_default());
             } else if !is_busy {
                 let observed_ms = before.get(id).copied().unwrap_or(self.at_ms);
                 observed.insert(id.to_owned(), observed_ms);
@@ -121,12 +145,21 @@ impl SchedulerView {
             return Some(format!("{scheduler} has no node that matches the machine{alias}"));
         };
         let (name, expected) = (&seen.name, fleet.expected_gpus(node));
+        let (plugin, clients) = (self.plugins.get(node.id.as_str()), &seen.gpu_clients);
         match (&seen.not_ready, seen.gpus) {
             (Some(why), _) => Some(format!("{scheduler} cannot use node {name}: {why}")),
+            _ if plugin == Some(&PluginState::KeptOut) => None,
             (None, Some(gpus)) if gpus < expected => {
                 Some(format!("{scheduler} offers {gpus} of the {expected} GPUs of node {name}"))
             }
-            (None, _) => None,
+            _ if clients.withheld > 0
+                && (clients.plugin.is_some() || node.unusable().is_some()) =>
+            {
+                Some(format!("{scheduler} does not offer all GPU shares of node {name}"))
+            }
+            (None, _) => {
+                plugin.map(|_| format!("the device plugin of node {name} has not started"))
+            }
         }
     }
 
@@ -153,8 +186,13 @@ impl SchedulerView {
             ready_at.zip(fleet.join_timeout_ms(node)).map(|(at, ms)| at.plus_ms(ms).as_ms());
         let is_new = not_ready.is_joining || new_until_ms.is_some_and(|ms| not_ready.since_ms < ms);
         // A new node that Slurm has drained fails at once, because Slurm never resumes it unaided.
-        let is_rejected =
-            |seen: &SchedulerNode| seen.is_cordoned_automatically && seen.is_responding;
+        // A health check may, and a repair of the fault that it has found does.
+        let is_rejected = |seen: &SchedulerNode| {
+            seen.is_cordoned_automatically
+                && seen.is_responding
+                && !seen.liftable.is_some_and(|one| one.is_from_check || node.is_being_verified())
+                && !is_obsolete(fleet, node, seen, LogTime::from_ms(self.at_ms))
+        };
         match self.node(node.id.as_str()) {
             Some(seen) if is_new && is_rejected(seen) => Verdict::FailedLaunch,
             _ if !is_due => Verdict::Unspecified,
@@ -191,7 +229,7 @@ fn is_outage_expected(node: &Node) -> bool {
         _ => false,
     };
     // An operator's repair, and its verification, also run during maintenance.
-    let is_verified = node.operation().is_some_and(|one| one.step() == Some(Step::Verify));
+    let is_verified = node.is_being_verified();
     node.is_lost()
         || (node.maintenance_since().is_some() && !is_verified)
         || node.operation().is_some_and(|one| !is_own(one.cause) && !is_verified)

@@ -7,6 +7,7 @@ use navarch_proto::fleet::NotifierSpec;
 use navarch_store::leader::{Controller, LeaderSession, Report};
 
 use super::{
+    gpu_clients,
     pass::{Memory, Pass},
     schedulers::Schedulers,
 };
@@ -43,6 +44,7 @@ pub(crate) struct SchedulerNodes {
     /// The error from each scheduler's last poll. Every run of the controller reports the error, so
     /// that `navarch status` also shows it between polls.
     errors: BTreeMap<String, String>,
+    cluster_id: String,
 }
 
 impl SchedulerNodes {
@@ -54,12 +56,18 @@ impl SchedulerNodes {
             polls: Retries::new(),
             memories: BTreeMap::new(),
             errors: BTreeMap::new(),
+            cluster_id: String::new(),
         }
     }
 
     /// Sets the source of the jitter between polls, so that a simulation is reproducible.
     pub(crate) fn with_rng(self, rng: SharedRng) -> Self {
         Self { polls: Retries::with_rng(rng), ..self }
+    }
+
+    /// Sets the ID that distinguishes this fleet from others in the same scheduler.
+    pub(crate) fn with_cluster_id(self, cluster_id: &str) -> Self {
+        Self { cluster_id: cluster_id.to_owned(), ..self }
     }
 
     fn begin(&mut self, leader: &LeaderSession, fleet: &Arc<FleetState>, now: Instant) {
@@ -75,6 +83,7 @@ impl SchedulerNodes {
             let pass = Pass {
                 leader: leader.clone(),
                 spec: spec.clone(),
+                tag: gpu_clients::tag(&self.cluster_id),
                 scheduler: self.notifiers.scheduler(fleet, spec),
                 schedulers: self.schedulers.clone(),
                 memory: self.memories.remove(&lane).unwrap_or_default(),

@@ -18,7 +18,7 @@ use super::{
 #[derive(Clone)]
 pub(crate) struct Schedulers {
     polls: Polls,
-    liveness: Arc<Liveness>,
+    pub(crate) liveness: Arc<Liveness>,
 }
 
 type Polls = Arc<Mutex<Vec<(NotifierSpec, PollResult)>>>;
@@ -99,10 +99,15 @@ impl Schedulers {
 
     /// Returns the result of a scheduler's last poll, if it is recent and lists any fleet node.
     pub(super) fn matched(&self, spec: &NotifierSpec, now_ms: u64) -> Option<Arc<SchedulerView>> {
+        self.recent(spec, now_ms).filter(|view| !view.indexes.is_empty())
+    }
+
+    /// Returns the result of a scheduler's last poll, if it succeeded recently.
+    pub(super) fn recent(&self, spec: &NotifierSpec, now_ms: u64) -> Option<Arc<SchedulerView>> {
         let all = self.polls.lock().unwrap_or_else(PoisonError::into_inner);
         let (_, poll) = all.iter().find(|(known, _)| known == spec)?;
         let is_recent = now_ms <= poll.at_ms.saturating_add(MAX_AGE_MS);
-        poll.what.as_ref().ok().filter(|view| is_recent && !view.indexes.is_empty()).cloned()
+        poll.what.as_ref().ok().filter(|_| is_recent).cloned()
     }
 
     /// Returns whether the node's scheduler reports work on it, or `None` without a recent report.

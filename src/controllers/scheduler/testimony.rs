@@ -33,6 +33,8 @@ pub(super) fn of(
     };
     let answer = if let Some(seen) = view.node(node.id.as_str()) {
         of_listed(fleet, node, &view, seen)
+    } else if view.superseded.contains(node.id.as_str()) {
+        unknown("a new scheduler node has the node's name, and may be the same machine")
     } else if let Some(other) = view.unmatched_busy_node(fleet, node) {
         let (scheduler, name) = (view.name, &other.name);
         let id = format!(
@@ -84,6 +86,6 @@ fn of_listed(
 pub(super) fn is_acted_on(fleet: &FleetState, node: &Node) -> bool {
     let Some(instance) = fleet.instance_of(node).filter(|_| node.is_lost()) else { return false };
     let pool = instance.pool.as_str();
-    fleet.pool(pool).is_some_and(|pool| !pool.paused)
+    !fleet.is_paused(pool)
         && fleet.pool_spec(pool).is_some_and(|spec| spec.auto_replace || !spec.repair.is_empty())
 }

@@ -21,6 +21,21 @@ pub(super) struct PollResult {
     pub(super) what: Result<Arc<SchedulerView>, String>,
 }
 
+/// Why a node's device plugin may not offer all GPUs, although the machine is not at fault.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum PluginState {
+    /// The plugin gets time to start after a repair.
+    Starting,
+    /// The plugin needs a restart, which is not allowed yet.
+    AwaitsRestart,
+    /// The plugin needs a restart now.
+    RestartDue,
+    /// The plugin does not tolerate Navarch's cordon, which is therefore removed early.
+    AwaitsUncordon,
+    /// The plugin does not tolerate Navarch's cordon, which must stay. The node's GPUs are unknown.
+    KeptOut,
+}
+
 /// A scheduler snapshot with its nodes matched to fleet nodes.
 #[derive(Debug, Default)]
 pub(crate) struct SchedulerView {
@@ -36,6 +51,10 @@ pub(crate) struct SchedulerView {
     pub(super) indexes: BTreeMap<String, usize>,
     /// Positions in the scheduler's node list of nodes whose machine has been terminated.
     pub(super) gone: Vec<usize>,
+    /// The IDs of the nodes without an instance that the scheduler no longer lists.
+    pub(super) unlisted: BTreeSet<String>,
+    /// The unlisted nodes whose name now belongs to a new scheduler node.
+    pub(super) superseded: BTreeSet<String>,
     /// Positions in the scheduler's node list of busy nodes that match no fleet node.
     pub(super) unmatched_busy: Vec<usize>,
     /// The pools whose nodes have joined the scheduler, and are all missing from it now.
@@ -46,6 +65,11 @@ pub(crate) struct SchedulerView {
     pub(super) not_ready: BTreeMap<String, NotReady>,
     /// The nodes that have joined the scheduler, unless the fleet state records that.
     pub(super) joined: BTreeSet<String>,
+    /// The device plugins that need time or an action, by node ID.
+    pub(super) plugins: BTreeMap<String, PluginState>,
+    /// The repaired nodes that are uncordoned before their verification ends, so that their device
+    /// plugin can start.
+    pub(super) opened: BTreeSet<String>,
     /// What Navarch has asked the scheduler to evict, by node ID.
     pub(super) evicted: BTreeMap<String, Evicted>,
     /// The job demand of each pool that autoscales on scheduler demand, by pool name.
@@ -64,7 +88,7 @@ impl SchedulerView {
     }
 
     /// Returns the scheduler node that matches a fleet node, if there is one.
-    pub(super) fn node(&self, node_id: &str) -> Option<&SchedulerNode> {
+    pub(crate) fn node(&self, node_id: &str) -> Option<&SchedulerNode> {
         self.snapshot.nodes.get(*self.indexes.get(node_id)?)
     }
 }

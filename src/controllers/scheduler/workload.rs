@@ -39,21 +39,7 @@ impl Workload for KnownWork {
     }
 
     fn stays_idle(&self, fleet: &FleetState, node: &Node, now: LogTime) -> Option<bool> {
-        match self.1.of_any(fleet, node.pool.as_ref(), now.as_ms()) {
-            SchedulerAnswer::Fresh(view) if view.may_have_work(fleet, node) => Some(false),
-            // A scheduler poll reads nodes before jobs, so if it shows the node as cordoned, it
-            // also shows every job that started before the cordon. Polls from before the node's
-            // operation began are ignored, because they may show an earlier cordon.
-            SchedulerAnswer::Fresh(view) => {
-                let is_held =
-                    view.node(node.id.as_str()).is_none_or(|one| one.cordoned_by_us.is_some());
-                (is_held && node.operation()?.created_at.as_ms() < view.at_ms).then_some(true)
-            }
-            // No scheduler is needed here: the agent starts no active check while the GPUs are in
-            // use.
-            SchedulerAnswer::NoScheduler => Some(true),
-            SchedulerAnswer::NotYet | SchedulerAnswer::Silent(_) => None,
-        }
+        self.1.stays_idle(fleet, node, now)
     }
 
     fn has_waiting_jobs(&self, fleet: &FleetState, pool: &PoolName, now: LogTime) -> bool {
@@ -67,6 +53,28 @@ impl Workload for KnownWork {
             SchedulerAnswer::Fresh(view) => view.snapshot.waiting.iter().any(waits),
             SchedulerAnswer::Silent(_) => true,
             SchedulerAnswer::NoScheduler | SchedulerAnswer::NotYet => false,
+        }
+    }
+}
+
+impl Schedulers {
+    /// Returns whether a node that its operation has cordoned is idle and gets no new job, or `None`
+    /// if that is not known yet.
+    pub(crate) fn stays_idle(&self, fleet: &FleetState, node: &Node, now: LogTime) -> Option<bool> {
+        match self.of_any(fleet, node.pool.as_ref(), now.as_ms()) {
+            SchedulerAnswer::Fresh(view) if view.may_have_work(fleet, node) => Some(false),
+            // A scheduler poll reads nodes before jobs, so if it shows the node as cordoned, it
+            // also shows every job that started before the cordon. Polls from before the node's
+            // operation began are ignored, because they may show an earlier cordon.
+            SchedulerAnswer::Fresh(view) => {
+                let is_held =
+                    view.node(node.id.as_str()).is_none_or(|one| one.cordoned_by_us.is_some());
+                (is_held && node.operation()?.created_at.as_ms() < view.at_ms).then_some(true)
+            }
+            // No scheduler is needed here: the agent starts no active check while the GPUs are in
+            // use.
+            SchedulerAnswer::NoScheduler => Some(true),
+            SchedulerAnswer::NotYet | SchedulerAnswer::Silent(_) => None,
         }
     }
 }

@@ -4,8 +4,10 @@ use std::sync::{Arc, Mutex, MutexGuard};
 
 use async_trait::async_trait;
 use navarch_notify::NotificationTargets;
+use navarch_proto::fleet::HandOver;
 use navarch_scheduler::{
-    Eviction, FinishedWork, Scheduler, SchedulerError, SchedulerNode, Snapshot, WaitingWork, Work,
+    Eviction, FinishedWork, OwnerRequest, Scheduler, SchedulerError, SchedulerNode, Snapshot,
+    WaitingWork, Work,
 };
 
 use crate::notify::notifiers::Notifiers;
@@ -21,6 +23,7 @@ struct Script {
     calls: Vec<String>,
     finished: Vec<FinishedWork>,
     is_silent: bool,
+    is_read_only: bool,
 }
 
 impl ScriptedScheduler {
@@ -48,6 +51,10 @@ impl ScriptedScheduler {
         let mut script = self.script();
         let node = script.snapshot.nodes.iter_mut().find(|node| node.name == name);
         change(node.expect("a node of that name"));
+    }
+
+    pub(crate) fn leave(&self, name: &str) {
+        self.script().snapshot.nodes.retain(|known| known.name != name);
     }
 
     /// Sets the jobs that run on node `name`.
@@ -85,6 +92,10 @@ impl ScriptedScheduler {
         std::mem::take(&mut self.script().calls)
     }
 
+    pub(crate) fn refuse_writes(&self, is_read_only: bool) {
+        self.script().is_read_only = is_read_only;
+    }
+
     fn script(&self) -> MutexGuard<'_, Script> {
         self.script.lock().unwrap()
     }
@@ -92,7 +103,7 @@ impl ScriptedScheduler {
     fn call(&self, call: String) -> Result<(), SchedulerError> {
         let mut script = self.script();
         script.calls.push(call);
-        if script.is_silent { Err(silent()) } else { Ok(()) }
+        if script.is_silent || script.is_read_only { Err(silent()) } else { Ok(()) }
     }
 }
 
@@ -127,11 +138,41 @@ impl Scheduler for ScriptedScheduler {
         Ok(())
     }
 
+    async fn take_over_cordon(&self, node: &str, reason: &str) -> Result<(), SchedulerError> {
+        self.call(format!("take over {node}"))?;
+        self.change(node, |node| {
+            (node.cordoned_by_us, node.cordoned_by_others) = (Some(reason.to_owned()), None);
+            (node.is_cordoned_automatically, node.liftable, node.not_ready) = (false, None, None);
+        });
+        Ok(())
+    }
+
+    async fn pause_gpu_clients(&self, node: &str, tag: Option<&str>) -> Result<(), SchedulerError> {
+        self.change(node, |node| {
+            node.gpu_clients.paused_by = tag.map(str::to_owned);
+            node.gpu_clients.are_enabled = tag.is_none();
+        });
+        Ok(())
+    }
+
+    async fn restart_device_plugin(&self, pod: &Work) -> Result<(), SchedulerError> {
+        self.call(format!("restart {}", pod.id))
+    }
+
     async fn evict(&self, node: &str, eviction: Eviction) -> Result<(), SchedulerError> {
         match eviction {
             Eviction::Graceful => Ok(()),
             Eviction::Everything => self.call(format!("evict {node}")),
         }
+    }
+
+    async fn set_protection(&self, node: &str, protects: bool) -> Result<(), SchedulerError> {
+        self.change(node, |node| node.ownership.is_protected_by_us = Some(protects));
+        Ok(())
+    }
+
+    async fn hand_over(&self, target: &HandOver, _: &OwnerRequest) -> Result<(), SchedulerError> {
+        self.call(format!("hand over {}", target.uid))
     }
 
     async fn signal(&self, job: &Work) -> Result<(), SchedulerError> {

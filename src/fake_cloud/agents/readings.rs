@@ -37,6 +37,9 @@ pub(super) fn registration(
             memory_total: GPU_MEMORY,
             driver_version: "simulated".to_owned(),
             cuda_version: "simulated".to_owned(),
+            serial_number: format!("SIM-{}", &gpu_uuid(machine, index)[4..16]),
+            board_part_number: "simulated".to_owned(),
+            inforom_version: "simulated".to_owned(),
         })
         .collect();
     api::RegisterNodeRequest {

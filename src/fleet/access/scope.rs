@@ -10,7 +10,8 @@ pub struct Scope(Option<Arc<[PoolName]>>);
 
 impl Scope {
     /// Creates a scope from `pools`, sorted and deduplicated. An empty list means all pools.
-    pub(crate) fn new(mut pools: Vec<PoolName>) -> Self {
+    #[doc(hidden)]
+    pub fn new(mut pools: Vec<PoolName>) -> Self {
         pools.sort_unstable();
         pools.dedup();
         Self((!pools.is_empty()).then(|| pools.into()))

@@ -3,7 +3,10 @@
 use std::sync::Arc;
 
 use imbl::OrdMap;
-use navarch_proto::fleet::{FailureKind, FleetSpec};
+use navarch_proto::{
+    api::FleetPause,
+    fleet::{FailureKind, FleetSpec},
+};
 
 use super::scope::Scope;
 use crate::{
@@ -26,6 +29,7 @@ impl FleetState {
             ("node", id) => self.nodes.get(id)?.pool.as_ref().map(PoolName::as_str),
             ("instance", id) => Some(self.find_instance(id)?.pool.as_str()),
             ("rollout", id) => self.rollout(id.parse().ok()?)?.only_pool().map(PoolName::as_str),
+            ("incident", id) => self.pool_of_incident(id),
             ("gpu", uuid) => self.pool_of_gpu(uuid).map(PoolName::as_str),
             _ => None,
         }
@@ -52,6 +56,7 @@ impl FleetState {
             session: self.session.clone(),
             machine_tag: Arc::clone(&self.machine_tag),
             adoption: self.adoption,
+            pause: self.fleet_pause().map(redacted_pause),
             restored_ms: self.restored_ms,
             superseded_ms: self.superseded_ms,
             spec: self.spec.as_ref().map(|spec| Arc::new(spec_within(spec, scope))),
@@ -62,6 +67,7 @@ impl FleetState {
             journal: self.journal.clone(),
             audit: self.audit.clone(),
             jobs: self.jobs.within(scope),
+            incidents: self.incidents.within(scope),
             ..Self::default()
         };
         for pool in scope.pools() {
@@ -78,6 +84,7 @@ impl FleetState {
             }
         }
         self.copy_operations(scope, &mut within);
+        self.copy_problems(scope, &mut within);
         within.backoffs = self.backoffs_caused_by(&within);
         for (uuid, quarantine) in &self.given_up_gpus {
             if self.pool_of_gpu(uuid).is_some_and(|pool| scope.has(pool.as_str())) {
@@ -192,6 +199,11 @@ fn redacted(breaker: &Breaker) -> Breaker {
         ..forced.clone()
     });
     Breaker { opening, forced, ..breaker.clone() }
+}
+
+/// Returns the fleet's pause without its reason and actor, which may name other pools.
+fn redacted_pause(pause: &FleetPause) -> Arc<FleetPause> {
+    Arc::new(FleetPause { since: pause.since, until: pause.until, ..FleetPause::default() })
 }
 
 fn spec_within(spec: &FleetSpec, scope: &Scope) -> FleetSpec {

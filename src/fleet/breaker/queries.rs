@@ -10,6 +10,16 @@ use crate::{
     topology::location::Domain,
 };
 
+impl Node {
+    /// Returns the keys of the breakers that cover the node, widest first.
+    pub(crate) fn breaker_keys(&self) -> impl Iterator<Item = BreakerKey> {
+        let pool = self.pool.as_ref().map_or("", |pool| pool.as_str());
+        let keys =
+            [BreakerKey::fleet(), BreakerKey::pool(pool), BreakerKey::zone(&self.zone_key())];
+        keys.into_iter().chain(self.domains().map(BreakerKey::domain))
+    }
+}
+
 impl FleetState {
     /// Returns a breaker's record. A breaker without a record is closed.
     pub fn breaker(&self, key: &BreakerKey) -> Option<&Arc<Breaker>> {
@@ -54,10 +64,7 @@ impl FleetState {
         if self.breakers.is_empty() {
             return None;
         }
-        let pool = node.pool.as_ref().map_or("", |pool| pool.as_str());
-        let keys =
-            [BreakerKey::fleet(), BreakerKey::pool(pool), BreakerKey::zone(&node.zone_key())];
-        self.first_open(keys.into_iter().chain(node.domains().map(BreakerKey::domain)), now)
+        self.first_open(node.breaker_keys(), now)
     }
 
     /// Returns the open breaker that blocks replacing an instance, even if its node has not

@@ -5,7 +5,11 @@ use std::sync::Arc;
 use navarch_proto::api::{ActiveCheck, Sweep, SweepState};
 
 use crate::{
-    node::model::Node, operation::model::Cause, rollout::turn::PROGRAMS_LABEL, state::FleetState,
+    node::model::Node,
+    operation::model::Cause,
+    pool::mode::{Mode, Restriction},
+    rollout::turn::PROGRAMS_LABEL,
+    state::FleetState,
     time::LogTime,
 };
 
@@ -51,9 +55,10 @@ impl FleetState {
             None if node.health.latched => "the node is unhealthy",
             None if node.awaits_preflight => "the node awaits its preflight check",
             None if self.stopped_by(node, now).is_some() => "a circuit breaker is open",
-            None if self.instance_of(node).is_some_and(|one| self.is_observed(one)) => {
-                "the node's provider is in observe mode"
-            }
+            None if let Some(restriction) = self.restriction(node) => match restriction {
+                Restriction::Provider(_) => "the node's provider is in observe mode",
+                other => return Some(other.with_remedy(Mode::Repair)),
+            },
             None => {
                 let labels = node.metadata().labels;
                 let mut programs =

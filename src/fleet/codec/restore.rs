@@ -3,7 +3,7 @@ use std::{io::Read, sync::Arc};
 use navarch_proto::{
     api::{FleetEvent, Sweep},
     fleet::{
-        FleetSpec, Header, OperationRecord, Outcome, RequestRecord, RolloutRecord,
+        FleetSpec, Header, OperationRecord, Outcome, PoolState, RequestRecord, RolloutRecord,
         snapshot_item::Item,
     },
 };
@@ -83,11 +83,7 @@ impl FleetState {
                 check_unique(&record.id, self.instances.get(record.id.as_str()).is_none())?;
                 self.instances.insert(record);
             }
-            Item::Pool(record) => {
-                let record = pool::codec::from_record(&record)?;
-                check_unique(&record.name, !self.pools.contains_key(record.name.as_str()))?;
-                self.pools.insert(record.name.clone(), Arc::new(record));
-            }
+            Item::Pool(record) => self.restore_pool(&record)?,
             Item::PoolMetrics(record) => {
                 let (name, metrics) = pool::codec::from_metrics(&record)?;
                 check_unique(&name, !self.pool_metrics.contains_key(name.as_str()))?;
@@ -117,15 +113,24 @@ impl FleetState {
             }
             Item::Spending(record) => self.restore_spending(&record)?,
             Item::Alert(record) => self.restore_alert(&record),
+            Item::Problem(record) => self.store_problem(record),
             Item::Operation(record) => self.restore_operation(&record)?,
             Item::Rollout(record) => self.restore_rollout(record)?,
             Item::Sweep(sweep) => self.restore_sweep(sweep)?,
+            Item::Incident(item) => self.incidents.restore(item)?,
             Item::Job(job) => self.jobs.push(job),
             Item::SpecRevision(one) => self.restore_revision(one),
             Item::Request(record) => self.restore_request(record)?,
             Item::Audited(event) => self.restore_audited(event)?,
             Item::Event(event) => self.restore_event(event)?,
         }
+        Ok(())
+    }
+
+    fn restore_pool(&mut self, record: &PoolState) -> Result<(), RecordError> {
+        let pool = pool::codec::from_record(record)?;
+        check_unique(&pool.name, !self.pools.contains_key(pool.name.as_str()))?;
+        self.pools.insert(pool.name.clone(), Arc::new(pool));
         Ok(())
     }
 
@@ -324,6 +329,7 @@ fn with_header(header: &Header) -> Result<FleetState, SnapshotError> {
             adopted: adoption.adopted,
         }),
         restored_ms: header.restored_ms,
+        pause: header.pause.clone().map(Arc::new),
         superseded_ms: header.superseded_ms,
         last_operation: header.last_operation,
         last_rollout: header.last_rollout,
@@ -364,10 +370,10 @@ fn rank_of(item: &Item) -> u8 {
         Item::GpuRecord(_) => 13,
         Item::Token(_) => 14,
         Item::Spending(_) => 15,
-        Item::Alert(_) => 16,
+        Item::Alert(_) | Item::Problem(_) => 16,
         Item::Operation(_) => 17,
         Item::Rollout(_) => 18,
-        Item::Sweep(_) | Item::Job(_) | Item::SpecRevision(_) => 19,
+        Item::Sweep(_) | Item::Incident(_) | Item::Job(_) | Item::SpecRevision(_) => 19,
         Item::Request(_) => 20,
         Item::Audited(_) => 21,
         Item::Event(_) => 22,

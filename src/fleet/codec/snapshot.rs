@@ -91,6 +91,9 @@ impl FleetState {
         for alert in self.alerts.values() {
             items.write(Item::Alert(alert::codec::to_alert(alert)))?;
         }
+        for record in self.problem_records() {
+            items.write(Item::Problem(record.clone()))?;
+        }
         for operation in self.finished_operations.values() {
             items.write(Item::Operation(operation::codec::to_operation(operation)))?;
         }
@@ -99,6 +102,9 @@ impl FleetState {
         }
         for sweep in self.sweeps() {
             items.write(Item::Sweep((**sweep).clone()))?;
+        }
+        for item in self.incidents.items() {
+            items.write(Item::Incident(item))?;
         }
         for job in self.jobs.all() {
             items.write(Item::Job(job.clone()))?;
@@ -143,6 +149,7 @@ impl FleetState {
             last_rollout: self.last_rollout,
             last_sweep: self.last_sweep,
             restored_ms: self.restored_ms,
+            pause: self.pause.as_deref().cloned(),
             superseded_ms: self.superseded_ms,
             machine_tag: self.machine_tag.to_string(),
             events_displaced: self.histories.displaced(),

@@ -70,14 +70,26 @@ pub enum Feature {
     Serving,
     /// A lost standalone node keeps its record while it has a cordon or a fault.
     LastingHolds,
+    /// The problems that only the leader can detect are in the log.
+    Problems,
+    /// The serial numbers of GPUs, and the evidence of faults.
+    Evidence,
+    /// A rollout can expect a driver version.
+    ExpectedDriver,
     /// Any join token that may register a node readmits it after a reset.
     Readmission,
     /// A machine without a recorded price counts at the configured one.
     ConfiguredPrices,
     /// A step that can end work needs a recent observation or its operation's own deadline.
     Occupancy,
+    /// A repair ends automatic cordons and restarts GPU daemons, and a refused reset escalates.
+    ReturnToService,
+    /// Incidents and their totals. They hold the verdicts and repairs of GPUs and nodes.
+    Incidents,
     /// The records of jobs that were hit by a fault, signaled or ended.
     JobRecords,
+    /// Other systems remove machines and upgrade their drivers, and replace them on request.
+    Owners,
     /// The owner of a cordon, whether a program has started and the name of a preflight check are
     /// fields, and are not read from messages.
     TypedReasons,
@@ -121,10 +133,16 @@ impl Feature {
             | Self::RetiringNotifier => 2,
             Self::Serving
             | Self::LastingHolds
+            | Self::Problems
+            | Self::Evidence
+            | Self::ExpectedDriver
             | Self::Readmission
             | Self::ConfiguredPrices
             | Self::Occupancy
+            | Self::ReturnToService
+            | Self::Incidents
             | Self::JobRecords
+            | Self::Owners
             | Self::TypedReasons => 3,
         }
     }

@@ -10,6 +10,7 @@ pub(crate) mod drain_node;
 pub(crate) mod feature;
 pub(crate) mod gate;
 mod health;
+pub(crate) mod histories;
 pub(crate) mod instances;
 pub(crate) mod messages;
 pub(crate) mod nodes;

@@ -9,6 +9,7 @@ use super::{
 };
 use crate::{
     event::Context,
+    incident::apply::follow,
     instance::apply::relaunches,
     node::model::Node,
     operation::{
@@ -38,6 +39,9 @@ pub(crate) fn enter_level(state: &mut FleetState, context: &mut Context<'_>, lev
     }
     if level == Feature::TypedReasons.level() {
         store_facts(state);
+    }
+    if level == Feature::Incidents.level() {
+        follow::begin(state);
     }
 }
 

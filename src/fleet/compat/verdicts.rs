@@ -10,10 +10,7 @@ use navarch_proto::{
 use super::{feature::Feature, health::Report};
 use crate::{
     event::{Context, Event, EventKind, Subject},
-    health::{
-        apply::gpu_records,
-        model::{Health, verdict_word},
-    },
+    health::model::{Health, verdict_word},
     instance::apply::launch_failures,
     limits::MAX_REASON_BYTES,
     node::{
@@ -70,7 +67,7 @@ pub(crate) fn latch(
         }
         let by_operator = report.event.is_some_and(|event| !event.requested_by.is_empty());
         if let Some(reason) = latched.filter(|_| !by_operator) {
-            gpu_records::record_verdict_incident(state, context, node, report.event, &reason);
+            super::histories::record_verdict(state, context, node, report.event, &reason);
             launch_failures::record_node(state, context, node, &reason);
         }
     }

@@ -24,8 +24,13 @@ impl FleetState {
             return;
         }
         let ended = LogTime::optional(ended_ms).unwrap_or(self.log_time).min(self.log_time);
-        for (day, nano_dollars) in cost(instance, self.applied_price(instance), 0, ended) {
-            let key = key_of(instance, day);
+        let days = cost(instance, self.applied_price(instance), 0, ended);
+        self.store_costs(days.map(|(day, nano_dollars)| (key_of(instance, day), nano_dollars)));
+    }
+
+    /// Adds to the daily costs, and drops some of the expired ones.
+    pub(super) fn store_costs(&mut self, costs: impl IntoIterator<Item = (SpendingKey, u64)>) {
+        for (key, nano_dollars) in costs {
             let before = self.spending.get(&key).copied().unwrap_or_default();
             self.spending.insert(key, before.saturating_add(nano_dollars));
         }
@@ -60,14 +65,14 @@ impl FleetState {
         let ended = self.spent_since(first).filter(|(key, _)| is_in_range(key));
         let mut sums: BTreeMap<SpendingKey, u64> =
             ended.map(|(key, nano_dollars)| (key.clone(), *nano_dollars)).collect();
-        for instance in self.billed_instances() {
-            for (day, nano_dollars) in cost(instance, price(self, instance), first, now) {
-                let key = key_of(instance, day);
-                if is_in_range(&key) {
-                    let sum = sums.entry(key).or_default();
-                    *sum = sum.saturating_add(nano_dollars);
-                }
-            }
+        let of_instances = self.billed_instances().flat_map(|instance| {
+            let days = cost(instance, price(self, instance), first, now);
+            days.map(move |(day, nano_dollars)| (key_of(instance, day), nano_dollars))
+        });
+        let running = of_instances.chain(self.pools().flat_map(|it| it.unstored_costs(first, now)));
+        for (key, nano_dollars) in running.filter(|(key, _)| is_in_range(key)) {
+            let sum = sums.entry(key).or_default();
+            *sum = sum.saturating_add(nano_dollars);
         }
         sums
     }
@@ -102,7 +107,9 @@ impl FleetState {
         let running =
             self.billed_in_pool(pool).flat_map(|one| cost(one, price(self, one), first, now));
         let running = running.map(|(_, nano_dollars)| nano_dollars);
-        dollars(ended.chain(running).fold(0, u64::saturating_add))
+        let members = self.pool(pool).into_iter().flat_map(|one| one.unstored_costs(first, now));
+        let members = members.map(|(_, nano_dollars)| nano_dollars);
+        dollars(ended.chain(running).chain(members).fold(0, u64::saturating_add))
     }
 
     /// Returns whether a pool has spent a cost budget that stops its growth.

@@ -18,7 +18,8 @@ impl FleetState {
     /// records only, so it excludes new autoscaler decisions and nodes that turn out to be lost,
     /// and includes actions that a breaker, a cost budget or a scheduler will block.
     pub fn forecast(&self) -> EndAdoptionResponse {
-        let pools = self.spec.iter().flat_map(|spec| &spec.pools);
+        let pools =
+            self.spec.iter().flat_map(|spec| &spec.pools).filter(|one| one.external.is_none());
         let to_terminate = self.instances.iter().filter(|instance| match instance.state {
             InstanceState::Terminating => true,
             InstanceState::Failed => instance.may_have_machine(),
@@ -51,10 +52,10 @@ impl FleetState {
     fn pool_forecast(&self, spec: &PoolSpec) -> PoolForecast {
         let name = spec.name.as_str();
         let counts = self.instances.counts(name);
-        let (target, is_paused) =
-            self.pools.get(name).map_or((0, false), |one| (one.target, one.paused));
+        let target = self.pools.get(name).map_or(0, |one| one.target);
         let (size, wanted) = (counts.size(), target + self.wanted_spares(name, target));
-        let is_frozen = is_paused || spec.providers.iter().all(|one| self.observes(&one.name));
+        let is_frozen = self.is_paused(name)
+            || spec.providers.iter().all(|one| self.machine_restriction(name, &one.name).is_some());
         let wanted = if is_frozen { size } else { wanted };
         let room = spec.max_nodes.saturating_sub(counts.occupancy());
         PoolForecast {

@@ -67,8 +67,8 @@ impl FleetState {
         known.filter(|gpu| gpu.until > self.log_time)
     }
 
-    /// Returns a GPU's incident history by UUID. Incidents that name no GPU are stored under the
-    /// node id.
+    /// Returns the part of a GPU's history that belongs to no incident. [`FleetState::gpu_history`]
+    /// returns all of it.
     pub fn gpu_record(&self, gpu: &str) -> Option<&Arc<GpuRecord>> {
         self.gpu_records.get(gpu)
     }

@@ -14,6 +14,7 @@ impl GpuIncident {
             count: self.count,
             node_id: self.node_id.to_string(),
             text: self.text.to_string(),
+            gpu: String::new(),
         }
     }
 }

@@ -51,7 +51,8 @@ impl FleetState {
             price_per_hour: price.map_or(0.0, |price| price.per_hour),
             price_is_upper_bound: price.is_some_and(|price| price.is_upper_bound),
             labels: labels.unwrap_or_default().into_iter().collect(),
-            observed: self.supports(Feature::ObserveMode) && self.is_observed(instance),
+            observed: self.supports(Feature::ObserveMode)
+                && self.provider_spec(instance.provider.as_str()).is_some_and(|one| one.observes()),
             ..instance.to_info()
         }
     }

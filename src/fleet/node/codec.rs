@@ -49,6 +49,8 @@ pub(crate) fn to_record(node: &Node) -> NodeRecord {
         pool: text_of(node.pool.as_ref()),
         pool_since_ms: node.pool_since.as_ms(),
         keeps_pool: node.keeps_pool,
+        selected_by: node.selected_by.iter().map(ToString::to_string).collect(),
+        is_disputed: node.is_disputed,
         incarnation: node.incarnation,
         revision: node.revision.0,
         registered_ms: node.registered_at.as_ms(),
@@ -109,6 +111,8 @@ pub(crate) fn from_record(
         pool: optional_id(&record.pool, |name| PoolName::shared(texts.share(name)))?,
         pool_since: LogTime::from_ms(record.pool_since_ms),
         keeps_pool: record.keeps_pool,
+        selected_by: pool_names(&record.selected_by, texts)?,
+        is_disputed: record.is_disputed,
         instance_id: optional_id(&record.instance_id, InstanceId::new)?,
         incarnation: record.incarnation,
         revision: Revision(record.revision),
@@ -150,6 +154,13 @@ pub(crate) fn from_record(
     })
 }
 
+fn pool_names(names: &[String], texts: &mut SharedTexts) -> Result<Arc<[PoolName]>, RecordError> {
+    match names {
+        [] => Ok(Arc::default()),
+        _ => names.iter().map(|name| Ok(PoolName::shared(texts.share(name))?)).collect(),
+    }
+}
+
 fn hash_bytes(hash: Option<&[u8; 32]>) -> Bytes {
     hash.map(|hash| hash.to_vec()).unwrap_or_default().into()
 }
@@ -170,9 +181,11 @@ fn secret(record: &NodeRecord, hash: &[u8]) -> Result<Option<Arc<[u8; 32]>>, Rec
 fn to_scheduler(status: &SchedulerStatus) -> fleet::SchedulerNodeRecord {
     fleet::SchedulerNodeRecord {
         node_id: String::new(),
+        activity: status.activity.into(),
         cordoned_by_us: status.cordoned_by_us,
         cordoned_by_others: status.cordoned_by_others.to_string(),
         is_automatic: status.is_automatic,
+        taken_over_ms: status.taken_over_ms,
         not_ready: status.not_ready.clone(),
         waits_for: status.waits_for.to_string(),
     }

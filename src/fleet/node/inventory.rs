@@ -17,6 +17,8 @@ pub(crate) fn pack(mut inventory: NodeInventory) -> Vec<u8> {
         share(first, others, &mut common, |gpu| &mut gpu.memory_total);
         share(first, others, &mut common, |gpu| &mut gpu.driver_version);
         share(first, others, &mut common, |gpu| &mut gpu.cuda_version);
+        share(first, others, &mut common, |gpu| &mut gpu.board_part_number);
+        share(first, others, &mut common, |gpu| &mut gpu.inforom_version);
         inventory.common = Some(common);
     }
     inventory.encode_to_vec()
@@ -46,9 +48,37 @@ pub(crate) fn unpack(packed: &[u8]) -> Result<NodeInventory, DecodeError> {
             fill(gpu, &mut common, |gpu| &mut gpu.memory_total);
             fill(gpu, &mut common, |gpu| &mut gpu.driver_version);
             fill(gpu, &mut common, |gpu| &mut gpu.cuda_version);
+            fill(gpu, &mut common, |gpu| &mut gpu.board_part_number);
+            fill(gpu, &mut common, |gpu| &mut gpu.inforom_version);
         }
     }
     Ok(inventory)
+}
+
+/// Keeps the identities that an `earlier` registration reported, because a broken GPU no longer
+/// answers. Below feature level 3, no GPU has an identity, so nothing changes.
+pub(crate) fn keep_identities(inventory: &mut NodeInventory, earlier: NodeInventory) {
+    let slots = earlier.gpus.len() + earlier.missing.len();
+    for old in earlier.gpus.into_iter().chain(earlier.missing).filter(|gpu| !gpu.uuid.is_empty()) {
+        if let Some(gpu) = inventory.gpus.iter_mut().find(|gpu| gpu.uuid == old.uuid) {
+            for (new, old) in [
+                (&mut gpu.serial_number, old.serial_number),
+                (&mut gpu.board_part_number, old.board_part_number),
+                (&mut gpu.inforom_version, old.inforom_version),
+            ] {
+                if new.is_empty() {
+                    *new = old;
+                }
+            }
+            continue;
+        }
+        let is_exchanged = !old.pci_bus_id.is_empty()
+            && inventory.gpus.iter().any(|gpu| gpu.pci_bus_id == old.pci_bus_id);
+        if !is_exchanged && !old.serial_number.is_empty() {
+            inventory.missing.push(old);
+        }
+    }
+    inventory.missing.truncate(slots.saturating_sub(inventory.gpus.len()));
 }
 
 /// Decodes only the GPU UUIDs from the output of [`pack`].
@@ -95,6 +125,7 @@ mod tests {
             memory_total,
             driver_version: "570.86.15".to_owned(),
             cuda_version: "12.8".to_owned(),
+            ..Default::default()
         }
     }
 
@@ -105,7 +136,7 @@ mod tests {
         let nameless = vec![gpu(0, "", 0), gpu(1, "", 0)];
         for gpus in [vec![], vec![gpu(0, "H100", 1)], all_alike, mixed, nameless] {
             let metadata = Some(NodeMetadata { hostname: "h".to_owned(), ..Default::default() });
-            let inventory = NodeInventory { gpus, metadata, common: None };
+            let inventory = NodeInventory { gpus, metadata, ..Default::default() };
             assert_eq!(unpack(&pack(inventory.clone())).unwrap(), inventory);
         }
     }
@@ -117,6 +148,27 @@ mod tests {
         let plain = NodeInventory { gpus, ..Default::default() };
         let (plain_bytes, packed) = (plain.encode_to_vec().len(), pack(plain));
         assert!(packed.len() * 10 < plain_bytes * 6, "{} of {plain_bytes}", packed.len());
+    }
+
+    #[test]
+    fn serial_number_is_kept_until_its_gpu_is_exchanged() {
+        let known = |index| GpuInfo { serial_number: format!("S{index}"), ..gpu(index, "H100", 1) };
+        let other = GpuInfo { uuid: "GPU-new".to_owned(), ..gpu(1, "H100", 1) };
+        let mut stored = NodeInventory::default();
+        for (gpus, listed, missing) in [
+            (vec![known(0), known(1)], "S0,S1", ""),
+            (vec![gpu(0, "H100", 1)], "S0", "S1"),
+            (vec![], "", "S0,S1"),
+            (vec![gpu(0, "H100", 1), other], "S0,", ""),
+        ] {
+            let mut inventory = NodeInventory { gpus, ..Default::default() };
+            keep_identities(&mut inventory, stored);
+            stored = unpack(&pack(inventory)).unwrap();
+            let serials = |gpus: &[GpuInfo]| {
+                gpus.iter().map(|gpu| gpu.serial_number.as_str()).collect::<Vec<_>>().join(",")
+            };
+            assert_eq!([serials(&stored.gpus), serials(&stored.missing)], [listed, missing]);
+        }
     }
 
     /// Older snapshots store inventories without a common GPU.

@@ -49,13 +49,17 @@ pub struct Node {
     pub inventory: Arc<[u8]>,
     /// How many GPUs the inventory holds.
     pub gpu_count: u32,
-    /// The node's pool, from its instance or else from its `pool` label.
+    /// The node's pool, from its instance, from a selector, or else from its `pool` label.
     pub pool: Option<PoolName>,
     /// The time at which the node entered its pool. Pool-scoped callers cannot see earlier history.
     /// Not set at level 0.
     pub pool_since: LogTime,
     /// Whether the node joined with a pool-scoped token and so cannot change its pool.
     pub keeps_pool: bool,
+    /// The external pools whose selector or partition matches the node, sorted by name.
+    pub(crate) selected_by: Arc<[PoolName]>,
+    /// Whether several pools claim the node, or it cannot move to its new pool yet.
+    pub(crate) is_disputed: bool,
     /// The node's instance, or `None` for a standalone node whose machine Navarch does not manage.
     pub instance_id: Option<InstanceId>,
     /// Incremented each time the node registers.

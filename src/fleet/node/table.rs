@@ -1,4 +1,4 @@
-use std::sync::Arc;
+use std::{collections::BTreeMap, sync::Arc};
 
 use imbl::{OrdMap, OrdSet};
 
@@ -9,6 +9,8 @@ use crate::{
     ids::{NodeId, NodeNumber, PoolName},
     index::Index,
 };
+
+type Changes = BTreeMap<NodeId, Option<Arc<Node>>>;
 
 #[derive(Clone, Debug)]
 pub(crate) struct NodeTable {
@@ -25,6 +27,8 @@ pub(crate) struct NodeTable {
     gpu_holders: GpuHolders,
     last_seen: OrdMap<NodeNumber, LastSeen>,
     next_number: u32,
+    /// While a log entry is applied, the nodes that it has changed, with their earlier records.
+    changes: Option<Changes>,
 }
 
 impl Default for NodeTable {
@@ -41,6 +45,7 @@ impl Default for NodeTable {
             last_seen: OrdMap::new(),
             // Node numbers start at 1, so that an unset field never matches a node.
             next_number: 1,
+            changes: None,
         }
     }
 }
@@ -142,9 +147,30 @@ impl NodeTable {
             .any(|node| node.inventory().gpus.iter().any(|gpu| gpu.uuid == uuid))
     }
 
+    /// Starts to collect the nodes that change, for [`NodeTable::take_changes`].
+    pub(crate) fn watch_changes(&mut self) {
+        self.changes = Some(Changes::new());
+    }
+
+    pub(crate) fn take_changes(&mut self) -> Changes {
+        self.changes.take().unwrap_or_default()
+    }
+
+    /// Counts a node as changed, also for a fact that is stored outside its record.
+    pub(crate) fn touch(&mut self, id: &str) {
+        if let Some(changes) = &mut self.changes
+            && let Some(node) = self.by_id.get(id)
+        {
+            changes.entry(node.id.clone()).or_insert_with(|| Some(Arc::clone(node)));
+        }
+    }
+
     /// Adds a node whose id and number are not in use.
     pub(crate) fn insert(&mut self, node: impl Into<Arc<Node>>) {
         let node = node.into();
+        if let Some(changes) = &mut self.changes {
+            changes.entry(node.id.clone()).or_insert(None);
+        }
         self.gpu_holders.add(node.number, &node.inventory);
         self.insert_without_gpu_index(node);
     }
@@ -171,6 +197,7 @@ impl NodeTable {
 
     /// Updates a node and increments its revision. `change` must not modify its id or number.
     pub(crate) fn update(&mut self, id: &str, change: impl FnOnce(&mut Node)) {
+        self.touch(id);
         let Some(stored) = self.by_id.get_mut(id) else {
             return;
         };
@@ -214,6 +241,7 @@ impl NodeTable {
     }
 
     pub(crate) fn remove(&mut self, id: &str) {
+        self.touch(id);
         let Some(node) = self.by_id.remove(id) else {
             return;
         };

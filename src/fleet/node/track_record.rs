@@ -1,4 +1,4 @@
-//! Counts of each node's repairs, failed checks and jobs, which show the nodes that keep failing.
+//! Counts of each node's failed checks and jobs. With its incidents, they show if it keeps failing.
 
 use std::sync::Arc;
 
@@ -8,7 +8,12 @@ use navarch_proto::{
 };
 
 use super::model::Node;
-use crate::{operation::model::Cause, state::FleetState, time::LogTime};
+use crate::{
+    compat::{self, feature::Feature},
+    operation::model::Cause,
+    state::FleetState,
+    time::LogTime,
+};
 
 /// How many days of repairs, checks and jobs are counted per node, as in "Revisiting Reliability in
 /// Large-Scale Machine Learning Research Clusters" (arXiv 2410.21680).
@@ -43,12 +48,13 @@ impl Node {
         days.push(DailyCounts { day, ..today });
     }
 
-    /// Records the end of a repair. One that an operator requested does not count against the node.
-    pub(crate) fn count_repair(&mut self, cause: Cause, now: LogTime) {
+    /// Records the end of a repair, after which the node's active checks are due.
+    pub(crate) fn note_repair(&mut self, cause: Cause, level: u32, now: LogTime) {
         if !self.is_gone() {
             self.track_record_mut().repaired_ms = now.as_ms();
-            let repairs = u32::from(cause != Cause::Operator);
-            self.count_today(now, |today| today.repairs = today.repairs.saturating_add(repairs));
+            if !Feature::Incidents.is_in(level) {
+                compat::histories::count_repair(self, cause, now);
+            }
         }
     }
 
@@ -78,8 +84,10 @@ impl FleetState {
         let all_jobs: u128 = nodes.iter().map(|(_, one)| u128::from(one.jobs)).sum();
         let all_failed: u128 =
             nodes.iter().map(|(_, one)| u128::from(one.failed_job_thousandths)).sum();
+        let first_day = LogTime::of_day(now.day().saturating_sub(DAYS - 1));
         let suspect = |(node, counts): (&Arc<Node>, DailyCounts)| {
             let DailyCounts { repairs, failed_checks, jobs, failed_job_thousandths, .. } = counts;
+            let repairs = repairs.saturating_add(self.repairs_since(node.id.as_str(), first_day));
             let (own_jobs, own_failed) = (u128::from(jobs), u128::from(failed_job_thousandths));
             let stands_out = failed_job_thousandths >= MIN_FAILURES * 1_000
                 && all_jobs > own_jobs

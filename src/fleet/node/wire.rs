@@ -105,6 +105,7 @@ impl FleetState {
         api::NodeInfo {
             conditions: self.conditions_info(node, self.log_time()),
             holds: self.holds_info(node, self.log_time()),
+            state: self.node_state(node, false).name().to_owned(),
             operation: node.operation().map(|operation| self.operation_info(operation, gate)),
             ..node.to_info(self.last_seen(node.number))
         }

@@ -35,6 +35,7 @@ pub(crate) fn to_record(lifecycle: &Lifecycle) -> LifecycleRecord {
         operation: lifecycle.operation.as_ref().map(to_operation),
         scheduler_hold_ms: ms_or_zero(lifecycle.scheduler_hold_since),
         released_ms: ms_or_zero(lifecycle.released_at),
+        driver_upgraded_ms: ms_or_zero(lifecycle.driver_upgraded_at),
         restarted_ms: ms_or_zero(lifecycle.restarted_at),
         host_reported_ms: ms_or_zero(lifecycle.host_reported_at),
         drain_requested_ms: ms_or_zero(lifecycle.drain_requested_at),
@@ -63,6 +64,7 @@ pub(crate) fn from_record(record: &LifecycleRecord) -> Result<Lifecycle, RecordE
         operation: record.operation.as_ref().map(from_operation).transpose()?,
         scheduler_hold_since: LogTime::optional(record.scheduler_hold_ms),
         released_at: LogTime::optional(record.released_ms),
+        driver_upgraded_at: LogTime::optional(record.driver_upgraded_ms),
         restarted_at: LogTime::optional(record.restarted_ms),
         host_reported_at: LogTime::optional(record.host_reported_ms),
         drain_requested_at: LogTime::optional(record.drain_requested_ms),
@@ -159,6 +161,7 @@ pub(crate) fn to_operation(operation: &Operation) -> OperationRecord {
         is_confirmed: operation.is_confirmed,
         drain: operation.drain.map(to_drain),
         waits_for: operation.waits_for.to_string(),
+        hand_over: operation.hand_over.clone(),
         program_started: operation.program_started,
         preflight_check: operation.preflight_check.to_string(),
     }
@@ -197,6 +200,7 @@ pub(crate) fn from_operation(record: &OperationRecord) -> Result<Operation, Reco
         is_confirmed: record.is_confirmed,
         drain: record.drain.map(from_drain),
         waits_for: Arc::from(&*record.waits_for),
+        hand_over: record.hand_over.clone(),
         program_started: record.program_started,
         preflight_check: Arc::from(&*record.preflight_check),
     })

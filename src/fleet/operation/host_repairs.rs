@@ -50,7 +50,7 @@ impl FleetState {
 
     /// Counts the provider's repairs of a GPU's host in the week before `since`.
     pub(crate) fn host_repairs_before(&self, gpu: &str, since: LogTime) -> u32 {
-        let incidents = self.gpu_record(gpu).into_iter().flat_map(|record| record.incidents());
+        let incidents = self.gpu_history(gpu, since.minus_ms(REPAIR_HOLDS_MS)).into_iter();
         let repairs = incidents.filter(|one| {
             one.kind == GpuIncidentKind::Repaired
                 && *one.text == *RepairAction::RepairHost.name()

@@ -27,6 +27,8 @@ pub(crate) struct Lifecycle {
     pub(crate) scheduler_hold_since: Option<LogTime>,
     /// When the node's last maintenance ended.
     pub(crate) released_at: Option<LogTime>,
+    /// When the GPU Operator's last driver upgrade ended.
+    pub(crate) driver_upgraded_at: Option<LogTime>,
     /// When the provider was last asked to restart the machine.
     pub(crate) restarted_at: Option<LogTime>,
     /// When the last host repair ended.
@@ -48,6 +50,7 @@ static EMPTY: Lifecycle = Lifecycle {
     operation: None,
     scheduler_hold_since: None,
     released_at: None,
+    driver_upgraded_at: None,
     restarted_at: None,
     host_reported_at: None,
     drain_requested_at: None,
@@ -82,11 +85,12 @@ impl Node {
     }
 
     /// Returns whether the node belongs in the index of nodes to re-evaluate: it has an operation,
-    /// or it is not terminated and is lost, is cordoned or has a non-advisory condition.
+    /// or it is not terminated and is lost, cordoned or disputed, or has a non-advisory condition.
     pub(crate) fn is_tracked(&self) -> bool {
         let Lifecycle { conditions, hold, operation, .. } = self.lifecycle();
         let has_condition = conditions.iter().any(|one| one.class != ConditionClass::Advisory);
         let is_held = hold.is_some() || self.is_cordoned_by_others();
-        operation.is_some() || (!self.is_gone() && (has_condition || is_held || self.is_lost()))
+        operation.is_some()
+            || (!self.is_gone() && (has_condition || is_held || self.is_disputed || self.is_lost()))
     }
 }

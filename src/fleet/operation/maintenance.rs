@@ -81,6 +81,8 @@ impl FleetState {
     pub fn is_outage_expected(&self, node: &Node, now: LogTime) -> bool {
         self.is_protected(node, now)
             || node.is_interruption_near(&self.settings, now)
+            || self.is_silence_expected(node, now)
+            || node.hand_over().is_some()
             || node.operation().is_some_and(Operation::explains_outage)
     }
 }

@@ -6,6 +6,7 @@
 pub(crate) mod apply;
 pub(crate) mod codec;
 pub(crate) mod gate;
+pub(crate) mod hand_over;
 pub(crate) mod hold;
 mod host_repairs;
 pub(crate) mod lifecycle;
@@ -18,5 +19,5 @@ pub(crate) mod repair_action;
 pub(crate) mod repairs;
 pub(crate) mod restarts;
 mod step_results;
-mod transition;
+pub(crate) mod transition;
 mod wire;

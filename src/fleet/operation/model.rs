@@ -1,5 +1,7 @@
 use std::{fmt, str::FromStr, sync::Arc};
 
+use navarch_proto::fleet::HandOver;
+
 use super::{
     hold::DrainRequest,
     repair_action::{Repair, RepairAction, RepairStep},
@@ -87,6 +89,10 @@ named_enum! {
         Verify = "verify",
         /// Terminates the machine.
         Terminate = "terminate",
+        /// Asks the owner of an external pool's machine to replace it.
+        HandOver = "hand-over",
+        /// Waits until the owner has removed the machine, or has booted it again.
+        AwaitOwner = "await-owner",
     }
 }
 
@@ -113,12 +119,17 @@ impl Step {
 
     /// Returns whether the step ends any work that is still on the machine.
     pub fn ends_work(self) -> bool {
-        matches!(self, Self::Run | Self::Terminate) || self.repair().is_some()
+        matches!(self, Self::Run | Self::Terminate | Self::HandOver) || self.repair().is_some()
+    }
+
+    /// Returns whether the step gives up the machine, so that another one takes its place.
+    pub fn replaces(self) -> bool {
+        matches!(self, Self::Terminate | Self::HandOver)
     }
 
     /// Returns whether the step only waits, and therefore starts without a safety check.
     pub fn is_passive(self) -> bool {
-        matches!(self, Self::AwaitCloud | Self::Verify)
+        matches!(self, Self::AwaitCloud | Self::Verify | Self::AwaitOwner)
     }
 }
 
@@ -211,6 +222,8 @@ pub struct Operation {
     pub drain: Option<DrainRequest>,
     /// Why the current step is waiting, for reasons known only to the leader, such as running jobs.
     pub waits_for: Arc<str>,
+    /// The machine that was handed over to its owner, or may have been. Needs feature level 3.
+    pub hand_over: Option<HandOver>,
     /// Whether a program has started in an attempt that had no result. Needs feature level 3.
     pub program_started: bool,
     /// The name of the preflight check that was sent to the agent, if any. Needs feature level 3.
@@ -242,6 +255,7 @@ impl Operation {
     /// Returns whether a step that changes the machine is running or has run.
     pub fn has_acted(&self) -> bool {
         self.has_tried_repair()
+            || self.hand_over.is_some()
             || (self.started_at.is_some() && self.step().is_some_and(Step::ends_work))
     }
 
@@ -272,7 +286,7 @@ impl Operation {
 
     /// Converts the operation to the `Repair` type that feature levels below 2 use.
     pub(crate) fn as_repair(&self) -> Option<Repair> {
-        let replace = (self.goal == Step::Terminate).then_some(RepairAction::Replace);
+        let replace = self.goal.replaces().then_some(RepairAction::Replace);
         let action = self.goal.repair().or(replace).filter(|_| self.goal != Step::Restart)?;
         let step = match (self.step()?, self.started_at) {
             _ if replace.is_some() => RepairStep::Due,

@@ -73,6 +73,7 @@ impl Need {
             is_confirmed: false,
             drain: None,
             waits_for: Arc::default(),
+            hand_over: None,
             program_started: false,
             preflight_check: Arc::default(),
         }
@@ -104,6 +105,7 @@ impl FleetState {
     pub(crate) fn need_of(&self, node: &Node, cause: Cause, now: LogTime) -> Option<Need> {
         match cause {
             Cause::Interruption => self.interruption_need(node, now),
+            _ if node.is_being_removed() => None,
             Cause::Unreachable => self.unreachable_need(node, now),
             Cause::Fault => self.fault_need(node, now),
             Cause::NotJoined => {
@@ -113,7 +115,8 @@ impl FleetState {
                     .then(|| Need::new(cause, Step::Terminate, not_ready.reason.clone()))
             }
             Cause::Preflight => {
-                let name = &self.managed_spec(node).filter(|_| node.awaits_preflight)?.preflight;
+                let is_due = node.awaits_preflight && self.is_member(node);
+                let name = &self.health_spec(node).filter(|_| is_due)?.preflight;
                 let reason = crate::wording::wording!(self.level, awaiting_preflight(name));
                 Some(Need::new(cause, Step::Preflight, reason))
             }
@@ -137,9 +140,10 @@ impl FleetState {
         let is_left = |step: &Step| match step {
             Step::Restart => lifecycle.restarted_at.is_none_or(|at| at.plus_ms(DAY_MS) <= now),
             Step::RepairHost => lifecycle.host_reported_at.is_none_or(|at| at < loss.at),
+            Step::HandOver => node.is_dead(now),
             _ => true,
         };
-        let steps = [Step::Restart, Step::RepairHost, Step::Terminate];
+        let steps = [Step::Restart, Step::RepairHost, Step::Terminate, Step::HandOver];
         let goal = steps.into_iter().filter(is_left).find(|step| self.offers(node, *step))?;
         let need = Need::new(Cause::Unreachable, goal, format!("node {} is lost", node.id));
         Some(Need { conditions: vec![loss.reason.to_string()], ..need })
@@ -150,12 +154,23 @@ impl FleetState {
         // A health event starts a repair at once, because the faulty GPUs sit idle until then.
         // Replacing the machine requires the fault to be confirmed first.
         let is_known = |one: &&Condition| one.source == ConditionSource::Event || is_confirmed(one);
-        let faults: Vec<&Condition> = node.faults().filter(is_known).collect();
+        let mut faults: Vec<&Condition> = node.faults().filter(is_known).collect();
+        // Another fault may be the reason why the scheduler cannot use the node, so its repair
+        // comes first.
+        let is_repairable = |fault: &&Condition| {
+            let mut in_place = [RepairAction::ResetGpu, RepairAction::Reboot].into_iter();
+            in_place
+                .any(|one| one >= fault.least_repair() && self.offers(node, Step::of_repair(one)))
+        };
+        if self.supports(Feature::ReturnToService) && faults.iter().any(is_repairable) {
+            faults.retain(|one| one.source != ConditionSource::Scheduler);
+        }
         let worst = faults.iter().rev().max_by_key(|fault| fault.least_repair())?;
         let repairs = RepairAction::ALL.into_iter().filter(|one| *one >= worst.least_repair());
-        let goal = repairs.map(Step::of_repair).find(|step| self.offers(node, *step))?;
+        let mut goals = repairs.map(|repair| self.goal_for(node, Step::of_repair(repair)));
+        let goal = goals.find(|step| self.offers(node, *step))?;
         let has_begun = node.operation().is_some_and(|one| one.cause == Cause::Fault);
-        if goal == Step::Terminate && !has_begun && !faults.iter().any(|one| is_confirmed(one)) {
+        if goal.replaces() && !has_begun && !faults.iter().any(|one| is_confirmed(one)) {
             return None;
         }
         let reason = format!("node {} is unhealthy: {}", node.id, worst.message);
@@ -188,16 +203,7 @@ impl FleetState {
 
     /// Returns whether the configuration and the agent allow Navarch to perform `step` on its own.
     pub fn offers(&self, node: &Node, step: Step) -> bool {
-        let by_agent = |action: RepairAction| {
-            let is_enabled = match (self.spec_of(node), &node.instance_id) {
-                (Some(spec), None) => action.is_made_by(spec),
-                (None, None) => {
-                    self.settings.standalone_repairs.iter().any(|one| one == action.name())
-                }
-                (_, Some(_)) => self.managed_spec(node).is_some_and(|spec| action.is_made_by(spec)),
-            };
-            is_enabled && node.allows_repair(action)
-        };
+        let by_agent = |action| self.enables_repair(node, action) && node.allows_repair(action);
         let managed = self.managed_spec(node);
         match step {
             Step::ResetGpu => by_agent(RepairAction::ResetGpu),
@@ -211,6 +217,10 @@ impl FleetState {
             Step::LaunchReplacement | Step::Terminate => {
                 managed.is_some_and(|one| one.auto_replace)
             }
+            Step::HandOver | Step::AwaitOwner => {
+                self.external_pool_of(node).is_some()
+                    && self.spec_of(node).is_some_and(|spec| spec.auto_replace && !spec.retiring)
+            }
             Step::Run | Step::Check => false,
             Step::Drain | Step::AwaitIdle | Step::Preflight | Step::AwaitCloud | Step::Verify => {
                 true
@@ -218,9 +228,29 @@ impl FleetState {
         }
     }
 
+    /// Returns whether the node's settings include a repair. `server.standalone_repair` is the
+    /// `health.repair` of nodes without a configured pool.
+    fn enables_repair(&self, node: &Node, action: RepairAction) -> bool {
+        match self.health_spec(node) {
+            Some(spec) => action.is_made_by(spec),
+            None if node.instance_id.is_some() => false,
+            None => self.settings.standalone_repairs.iter().any(|one| one == action.name()),
+        }
+    }
+
+    /// Returns the pool whose `health` block applies to the node.
+    fn health_spec(&self, node: &Node) -> Option<&PoolSpec> {
+        if node.instance_id.is_some() { self.managed_spec(node) } else { self.spec_of(node) }
+    }
+
     /// Plans the sequence of steps for the operation that `need` describes.
     pub(crate) fn steps(&self, node: &Node, need: &Need) -> Vec<Step> {
         let is_watched = self.supports(Feature::Occupancy) && self.has_agent_witness(node);
+        if need.goal == Step::HandOver {
+            let awaits_idle = need.rollout.is_some() && !is_watched && node.has_current_agent();
+            let first = [Step::Drain].into_iter().chain(awaits_idle.then_some(Step::AwaitIdle));
+            return first.chain([Step::HandOver, Step::AwaitOwner]).collect();
+        }
         if let Some(rollout) = need.rollout.and_then(|id| self.rollout(id)) {
             let mut steps = Self::planned_steps(rollout, node);
             steps.retain(|step| *step != Step::AwaitIdle || !is_watched);

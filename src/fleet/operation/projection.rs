@@ -14,6 +14,7 @@ use crate::{
         model::Node,
         scheduling_state::{Drain, SchedulingState},
     },
+    pool::mode::Mode,
     state::FleetState,
     time::LogTime,
 };
@@ -47,6 +48,7 @@ impl FleetState {
         let health = self.health_of(node, now);
         let operation = node.operation().filter(|operation| operation.holds_node());
         let (administrative, reason) = match (self.drain_of(node, now), node.operator_hold()) {
+            _ if self.mode_of(node) == Mode::Observe => (SchedulingState::Active, None),
             // A finished drain keeps its stored reason, which also records how the drain ended.
             (Some((drain, reason)), _) => {
                 let is_extended =

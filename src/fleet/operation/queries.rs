@@ -6,9 +6,13 @@ use crate::{
     health::condition::Condition,
     instance::{model::Instance, state::InstanceState},
     node::model::Node,
+    pool::mode::Mode,
     state::FleetState,
     time::LogTime,
 };
+
+/// The number of refused GPU resets after which a reboot may take their place.
+const RESET_ATTEMPTS: u32 = 3;
 
 impl FleetState {
     /// Returns whether the replica group is at feature level 2 or higher, which adds operations.
@@ -66,7 +70,16 @@ impl FleetState {
             Some(instance) if let Err(denial) = self.gate(now).check_instance(instance, true) => {
                 return Err(denial.reason);
             }
-            None if goal >= Step::Restart => "Navarch did not launch the node's machine",
+            None if let Some(one) = self.restriction(node) => {
+                return Err(one.with_remedy(Mode::Repair));
+            }
+            None if node.is_being_removed() => "the machine's owner is removing it",
+            None if node.operation().is_some_and(Operation::is_bound_to_owner) => {
+                "the machine was already handed over to its owner"
+            }
+            None if goal >= Step::Restart && self.goal_for(node, goal) != Step::HandOver => {
+                "Navarch did not launch the node's machine"
+            }
             _ if node.is_interruption_near(&self.settings, now) => {
                 "the node is being drained because the cloud provider is about to interrupt the machine"
             }
@@ -76,6 +89,18 @@ impl FleetState {
             _ => return Ok(()),
         };
         Err(obstacle.to_owned())
+    }
+
+    /// Returns whether an automatic GPU reset could not run several times, and a reboot is allowed.
+    #[doc(hidden)]
+    pub fn may_skip_reset(&self, node: &Node) -> bool {
+        let is_stuck = |one: &Operation| {
+            (one.cause, one.step(), one.started_at) == (Cause::Fault, Some(Step::ResetGpu), None)
+                && one.attempts >= RESET_ATTEMPTS
+        };
+        self.supports(Feature::ReturnToService)
+            && node.operation().is_some_and(is_stuck)
+            && self.offers(node, Step::Reboot)
     }
 
     /// Returns whether the instance was launched for a replacement that was later canceled. A

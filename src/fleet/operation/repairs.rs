@@ -66,8 +66,8 @@ impl FleetState {
     /// Returns the most disruptive recent repair of the GPU. The GPU has failed again, so that
     /// repair did not fix it.
     fn repaired_before(&self, gpu: &str, since: LogTime) -> Option<RepairAction> {
-        let record = self.gpu_record(gpu)?;
-        let lately = record.incidents().iter().filter(|incident| {
+        let history = self.gpu_history(gpu, since.minus_ms(REPAIR_HOLDS_MS));
+        let lately = history.iter().filter(|incident| {
             let is_repair =
                 [GpuIncidentKind::Repaired, GpuIncidentKind::RepairFailed].contains(&incident.kind);
             is_repair && incident.at < since && incident.at.plus_ms(REPAIR_HOLDS_MS) > since

@@ -1,5 +1,7 @@
 //! Detects from the fleet state that an operation's step, such as a drain, has finished.
 
+use std::ops::ControlFlow;
+
 use navarch_proto::fleet::not_ready::Verdict;
 
 use super::{
@@ -37,7 +39,7 @@ impl FleetState {
         let is_stranded = node.is_lost() && !self.expects_silence(operation, now);
         match step {
             Step::LaunchReplacement if let Some(rollout) = self.rollout_of(operation) => {
-                match self.successor_result(rollout.member(node.id.as_str())?, now) {
+                match self.replacement_result(rollout, rollout.member(node.id.as_str())?, now) {
                     Some(Ok(message)) => conclude(StepResult::Succeeded, &message),
                     Some(Err(message)) => conclude(StepResult::Failed, &message),
                     None => self.overdue_replacement(node, operation, now),
@@ -110,7 +112,28 @@ impl FleetState {
         since.plus_ms(self.scheduler_wait_ms(node).saturating_add(VERDICT_WITHIN_MS)) <= now
     }
 
+    /// Returns whether a verification has found the machine healthy, and waits only for the
+    /// scheduler to use it.
+    #[doc(hidden)]
+    pub fn awaits_only_scheduler(&self, node: &Node, now: LogTime) -> bool {
+        let operation = node.operation().filter(|_| node.is_being_verified());
+        operation.is_some_and(|one| self.health_verification(node, one, now).is_continue())
+    }
+
     fn verification(&self, node: &Node, operation: &Operation, now: LogTime) -> Option<Transition> {
+        match self.health_verification(node, operation, now) {
+            ControlFlow::Continue(()) => self.scheduler_verification(node, operation, now),
+            ControlFlow::Break(transition) => transition,
+        }
+    }
+
+    /// Continues if the agent has reported that the machine is healthy.
+    fn health_verification(
+        &self,
+        node: &Node,
+        operation: &Operation,
+        now: LogTime,
+    ) -> ControlFlow<Option<Transition>> {
         let has_report = operation.is_confirmed || self.settings.enabled_health_checks.is_empty();
         let repairs_faults =
             matches!(operation.cause, Cause::Fault | Cause::Operator | Cause::Planned);
@@ -125,15 +148,24 @@ impl FleetState {
         let reason = match (node.faults().find(is_certain).filter(|_| repairs_faults), doubt) {
             _ if !has_report || node.is_lost() => "the agent has sent no health report".to_owned(),
             (Some(fault), _) => {
-                return Some(Transition::Conclude(StepResult::Failed, fault.description()));
+                let failure = Transition::Conclude(StepResult::Failed, fault.description());
+                return ControlFlow::Break(Some(failure));
             }
-            (None, None) => return self.scheduler_verification(node, operation, now),
+            (None, None) => {
+                return match self.driver_result(node, operation, now) {
+                    Some(Ok(())) => ControlFlow::Continue(()),
+                    Some(Err(why)) => {
+                        ControlFlow::Break(Some(Transition::Conclude(StepResult::Failed, why)))
+                    }
+                    None => ControlFlow::Break(None),
+                };
+            }
             (None, Some(doubt)) => format!("health check {} has no clear result", doubt.rule),
         };
         let within_ms = VERIFY_WITHIN_MS.saturating_add(self.settings.health_check_interval_ms);
-        let is_overdue = operation.started_at?.plus_ms(within_ms) <= now;
-        (is_overdue && operation.state != OperationState::Blocked)
-            .then_some(Transition::Block(reason))
+        let is_overdue = operation.started_at.is_some_and(|at| at.plus_ms(within_ms) <= now);
+        let blocks = is_overdue && operation.state != OperationState::Blocked;
+        ControlFlow::Break(blocks.then_some(Transition::Block(reason)))
     }
 
     /// Verifies a healthy node, which is serving as soon as its scheduler can use it.

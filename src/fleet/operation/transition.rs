@@ -51,6 +51,9 @@ impl FleetState {
         if node.operator_hold().and_then(|hold| hold.until).is_some_and(|until| until <= now) {
             return Some(Transition::ExpireHold);
         }
+        if let Some(transition) = self.withdrawal(node) {
+            return Some(transition);
+        }
         if let Some(reason) = self.preflight_exemption(node) {
             return Some(Transition::SkipPreflight(reason));
         }
@@ -77,11 +80,16 @@ impl FleetState {
     }
 
     fn preflight_exemption(&self, node: &Node) -> Option<&'static str> {
-        let instance = self.instance_of(node).filter(|_| node.awaits_preflight)?;
+        node.awaits_preflight.then_some(())?;
+        let since = match self.instance_of(node) {
+            Some(instance) => instance.rented_from(),
+            None if self.is_member(node) => node.pool_since,
+            None => return None,
+        };
         let has_failed = node.operation().is_some_and(|one| one.step() == Some(Step::Terminate));
         if self.spec_of(node).is_none_or(|spec| spec.preflight.is_empty()) {
             Some("the pool no longer has a preflight check")
-        } else if instance.rented_from().as_ms() < self.restored_ms && !has_failed {
+        } else if since.as_ms() < self.restored_ms && !has_failed {
             // Preflight needs an idle node, but a machine that predates the restore may run jobs.
             Some(
                 "the preflight check was skipped, because the machine was launched before the fleet was restored from a snapshot",
@@ -92,6 +100,13 @@ impl FleetState {
     }
 
     fn progress(&self, node: &Node, operation: &Operation, now: LogTime) -> Option<Transition> {
+        if operation.hand_over.is_some() {
+            return self.progress_with_owner(node, operation, now);
+        }
+        if node.is_being_removed() && operation.cause != Cause::Interruption {
+            let reason = "the machine's owner is removing it".to_owned();
+            return Some(Transition::Finish(OperationState::Canceled, reason));
+        }
         let most_urgent = self.need(node, now);
         if let Some(need) = &most_urgent
             && self.may_take_over(node, need.cause, now)
@@ -149,6 +164,7 @@ impl FleetState {
         let is_busy = operation.command.is_some() || operation.step() == Some(Step::Verify);
         is_more_urgent
             && match cause {
+                _ if operation.hand_over.is_some() => false,
                 _ if operation.cause == Cause::Check => true,
                 Cause::Interruption if node.is_interruption_near(&self.settings, now) => true,
                 // Once a rollout has begun to change the machine, its operation is not preempted.
@@ -187,6 +203,7 @@ impl FleetState {
     pub(crate) fn is_irreversible(&self, operation: &Operation) -> bool {
         let command = operation.command.as_ref().and_then(|id| self.command(id.as_str()));
         command.is_some_and(|one| one.is_by_provider() && one.state == CommandState::Delivered)
+            || operation.is_bound_to_owner()
     }
 
     /// Returns whether a fault's operation runs to its end even if the fault clears, so that a
@@ -226,8 +243,9 @@ impl FleetState {
     ) -> Option<&'static str> {
         let is_concluding = operation.step() == Some(Step::Verify);
         // A replacement in progress is canceled if automatic replacement has been disabled.
-        let is_turned_off = (operation.cause, operation.goal) == (Cause::Fault, Step::Terminate)
-            && !self.offers(node, Step::Terminate);
+        let is_turned_off = operation.cause == Cause::Fault
+            && operation.goal.replaces()
+            && !self.offers(node, operation.goal);
         if (need.is_some() && !is_turned_off) || is_concluding || self.is_irreversible(operation) {
             return None;
         }
@@ -242,6 +260,9 @@ impl FleetState {
             Cause::Preflight => Some("the node no longer awaits its preflight check"),
             Cause::Fault | Cause::Unreachable if !self.offers(node, operation.goal) => {
                 Some("the configuration or the agent no longer allows this repair")
+            }
+            Cause::Unreachable if operation.goal == Step::HandOver && node.is_lost() => {
+                Some("the scheduler no longer reports the node as down")
             }
             Cause::Unreachable => Some("the node sends heartbeats again"),
             Cause::Fault

@@ -6,13 +6,14 @@ use navarch_proto::{
 };
 
 use super::{
-    gate::Gate,
+    gate::{Gate, GateRule},
     model::{Cause, Operation, OperationState, Step},
 };
 use crate::{
     compat::feature::Feature,
     health::condition::Condition,
     node::{liveness::Liveness, model::Node, scheduling_state::SchedulingState},
+    pool::mode::{Mode, Restriction},
     rollout::model::RolloutState::Paused,
     scheduler::readiness::SCHEDULER_RULE,
     state::FleetState,
@@ -107,14 +108,16 @@ impl FleetState {
         {
             all.push(hold("scheduler", "", &status.cordoned_by_others, since));
         }
-        let conditions = node.conditions().iter().filter(|one| one.holds(&self.settings, now));
+        let may_cordon = self.mode_of(node) > Mode::Observe;
+        let conditions =
+            node.conditions().iter().filter(|one| may_cordon && one.holds(&self.settings, now));
         all.extend(
             conditions.map(|one| hold("condition", &one.rule, &one.message, Some(one.first_seen))),
         );
         all.extend(
             scheduler_fault(node).map(|reason| hold("condition", "scheduler", reason, None)),
         );
-        if let Some(one) = node.operation().filter(|one| one.holds_node()) {
+        if let Some(one) = node.operation().filter(|one| may_cordon && one.holds_node()) {
             all.push(hold("operation", &one.id.to_string(), &one.reason, Some(one.created_at)));
         }
         let spare = |since| hold("spare", "", &node.administrative_reason, Some(since));
@@ -158,11 +161,23 @@ impl FleetState {
             info.deadline = deadline.map(LogTime::to_timestamp);
         }
         (info.message, info.next_at) = match gate.check(node, step, witness) {
+            Err(denial) if let Some(plan) = self.withheld_plan(node, operation, denial.rule) => {
+                (format!("would run {plan}, but {denial}"), None)
+            }
             Err(denial) => (denial.reason, denial.until.map(LogTime::to_timestamp)),
             Ok(_) if operation.waits_for.is_empty() => (format!("{step} is about to start"), None),
             Ok(_) => (operation.waits_for.to_string(), None),
         };
         info
+    }
+
+    /// Lists what Navarch would do to the node, if a pool's mode is the rule that stops it.
+    fn withheld_plan(&self, node: &Node, operation: &Operation, rule: GateRule) -> Option<String> {
+        let restriction = self.restriction(node).filter(|_| rule == GateRule::Observe)?;
+        let cordon = (self.mode_of(node) == Mode::Observe).then_some("cordon");
+        let steps = cordon.into_iter().chain(operation.plan.iter().map(|step| step.name()));
+        let is_provider = matches!(restriction, Restriction::Provider(_));
+        (!is_provider).then(|| steps.collect::<Vec<_>>().join(", "))
     }
 
     /// Describes a running step, and returns its deadline.
@@ -213,10 +228,15 @@ impl FleetState {
             (Step::Restart, _) => "waiting for the provider to restart the machine",
             (Step::RepairHost, _) => "waiting for the provider to repair the host",
             (Step::AwaitCloud, _) => "waiting for the cloud's announced interruption to end",
+            (Step::Verify, _) if self.driver_result(node, operation, self.log_time()).is_none() => {
+                "waiting for the agent to report the GPU driver's version"
+            }
             (Step::Verify, _) if let Some(one) = node.unusable() => {
                 &format!("waiting until the scheduler can use the node: {}", one.reason)
             }
             (Step::Verify, _) => "waiting for a health report",
+            (Step::HandOver, _) => "asking the machine's owner to replace it",
+            (Step::AwaitOwner, _) => operation.replace_method().map_or("", |one| one.wait()),
             (Step::Terminate, _) => "waiting for the provider to confirm the termination",
         };
         // While the agent waits for idle GPUs, what matters is when it stops waiting. Level 2 shows

@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use navarch_proto::fleet::{LastDecision, LearnedShapes, PoolDemand, SpareTotals};
+use navarch_proto::fleet::{ExternalStatus, LastDecision, LearnedShapes, PoolDemand, SpareTotals};
 
 use super::cooldown::Cooldown;
 use crate::{
@@ -31,7 +31,7 @@ pub struct Pool {
     pub demand: Option<Arc<PoolDemand>>,
     /// The resources, labels and taints of the pool's nodes. Not recorded below feature level 2.
     pub shapes: Option<Arc<LearnedShapes>>,
-    /// Whether an operator paused launches, terminations, replacements and scaling.
+    /// Whether an operator paused this pool. `FleetState::pause_of` also covers the fleet's pause.
     pub paused: bool,
     /// The pause's expiry time, or `None` if an operator must resume the pool.
     pub paused_until: Option<LogTime>,
@@ -59,6 +59,8 @@ pub struct Pool {
     pub spare_totals: Option<SpareTotals>,
     /// The GPU time that active checks have used, in milliseconds.
     pub check_gpu_ms: u64,
+    /// The selection and cost of an external pool.
+    pub external: Option<ExternalStatus>,
     /// Jobs that ended up to this time (Unix milliseconds) are included in per-node job statistics.
     pub jobs_counted_ms: u64,
 }

@@ -6,14 +6,14 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use navarch_proto::api::{NodeStatus, SparesInfo};
+use navarch_proto::api::SparesInfo;
 
-use super::model::Pool;
+use super::{mode::Mode, model::Pool};
 use crate::{
     compat::feature::Feature,
     cost::model::cost_by_day,
     instance::{model::Instance, state::InstanceState},
-    node::{model::Node, scheduling_state::SchedulingState},
+    node::{model::Node, scheduling_state::SchedulingState, state::NodeState},
     state::FleetState,
     time::LogTime,
 };
@@ -21,11 +21,7 @@ use crate::{
 impl Node {
     /// Returns whether the node is a spare that can be activated immediately.
     pub fn is_ready_spare(&self) -> bool {
-        self.spare_since.is_some()
-            && self.status() == NodeStatus::Cordoned
-            && !self.is_cordoned_by_others()
-            && self.unusable().is_none()
-            && self.operation().is_none_or(|operation| operation.rollout.is_none())
+        self.state(false) == NodeState::Spare
     }
 
     /// Returns whether the node is a spare, or was one until its current drain. Such a node has no
@@ -47,10 +43,30 @@ impl FleetState {
     /// Returns a pool's desired spare count. Spares only use the room between `target` and
     /// `max_nodes`.
     pub fn wanted_spares(&self, pool: &str, target: u32) -> u32 {
+        let room = self.pool_spec(pool).map_or(0, |spec| spec.max_nodes.saturating_sub(target));
+        self.configured_spares(pool).min(room)
+    }
+
+    /// Returns how many of a pool's nodes should be in service, and how many should be spares. An
+    /// external pool takes its spares from its members, and keeps at least one in service.
+    pub(crate) fn target_and_spares(&self, pool: &Pool) -> (u32, u32) {
+        let name = pool.name.as_str();
+        let is_observed = self.pool_spec(name).is_some_and(|spec| Mode::of(spec) == Mode::Observe);
+        match self.member_count(name) {
+            Some(members) if is_observed => (members, 0),
+            Some(members) => {
+                let spares = self.configured_spares(name).min(members.saturating_sub(1));
+                (members - spares, spares)
+            }
+            None => (pool.target, self.wanted_spares(name, pool.target)),
+        }
+    }
+
+    fn configured_spares(&self, pool: &str) -> u32 {
         let spec = self.pool_spec(pool).filter(|spec| !spec.retiring);
         let Some(spec) = spec else { return 0 };
         let domains = self.lacking_spares(pool).map_or(1, |domains| count(domains.keys()));
-        spec.spares.saturating_mul(domains).min(spec.max_nodes.saturating_sub(target))
+        spec.spares.saturating_mul(domains)
     }
 
     /// Returns each NVLink domain's shortfall of ready spares (negative for a surplus), omitting
@@ -58,13 +74,11 @@ impl FleetState {
     fn lacking_spares<'a>(&'a self, pool: &'a str) -> Option<BTreeMap<&'a str, i64>> {
         let wanted = self.pool_spec(pool).filter(|spec| spec.spares_per_nvlink_domain)?.spares;
         let mut domains = BTreeMap::<_, (u32, i64)>::new();
-        let running = self.nodes.in_pool(pool).filter(|node| {
-            self.instance_of(node).is_some_and(|one| one.state == InstanceState::Running)
-        });
+        let running = self.nodes.in_pool(pool).filter(|node| self.is_member(node));
         for (domain, node) in running.filter_map(|node| Some((node.nvlink_domain()?, node))) {
             let (size, lacking) = domains.entry(domain).or_insert((0, wanted.into()));
             *size += 1;
-            *lacking -= i64::from(node.is_ready_spare() && !self.is_in_outage(node));
+            *lacking -= i64::from(self.node_state(node, false) == NodeState::Spare);
         }
         let large = domains.into_iter().filter(|(_, (size, _))| *size > wanted);
         Some(large.map(|(domain, (_, lacking))| (domain, lacking)).collect())
@@ -79,6 +93,7 @@ impl FleetState {
                 node.nvlink_domain().and_then(|own| all.get(own)).is_some_and(|one| *one > 0)
             };
             !node.wants_attention()
+                && self.mode_of(node) > Mode::Observe
                 && !self.is_in_outage(node)
                 && (!self.needs_cover(node) || may_still_join(node))
                 && lacking.as_ref().is_none_or(is_lacking)
@@ -94,21 +109,19 @@ impl FleetState {
             node.nvlink_domain().and_then(|own| lacking.get(own)).is_none_or(|one| *one < 0)
         })?;
         let may_become_spare = self.may_become_spare(name);
-        let can_move = count(self.ready_spares(name)) <= self.wanted_spares(name, pool.target)
+        let can_move = count(self.ready_spares(name)) <= self.target_and_spares(pool).1
             && self.nodes.in_pool(name).any(|node| may_become_spare(node));
         can_move.then_some(spare)
     }
 
     /// Returns the pool's spares that can be activated immediately, sorted by id.
     pub fn ready_spares<'a>(&'a self, pool: &'a str) -> impl Iterator<Item = &'a Arc<Node>> {
-        self.inactive_in(pool)
-            .map(|(node, _)| node)
-            .filter(|node| node.is_ready_spare() && !self.is_in_outage(node))
+        self.inactive_in(pool).filter(|node| self.node_state(node, false) == NodeState::Spare)
     }
 
     /// Returns the pool's target minus its nodes in service.
     pub fn vacancies(&self, pool: &Pool) -> u32 {
-        pool.target.saturating_sub(self.in_service(pool.name.as_str()))
+        self.target_and_spares(pool).0.saturating_sub(self.in_service(pool.name.as_str()))
     }
 
     /// How many nodes of a pool should become spares now.
@@ -132,12 +145,12 @@ impl FleetState {
     /// Returns how many nodes should become spares once `joining` more nodes are in service.
     fn surplus_for_spares(&self, pool: &Pool, joining: u32) -> u32 {
         let name = pool.name.as_str();
-        let wanted = self.wanted_spares(name, pool.target);
+        let (target, wanted) = self.target_and_spares(pool);
         if wanted == 0 {
             return 0;
         }
         let lacking = wanted.saturating_sub(count(self.ready_spares(name)));
-        lacking.min((self.in_service(name) + joining).saturating_sub(pool.target))
+        lacking.min((self.in_service(name) + joining).saturating_sub(target))
     }
 
     /// Returns the pool that can lend `pool` a spare, and the instance that it receives in
@@ -145,10 +158,12 @@ impl FleetState {
     pub fn shared_spare(&self, pool: &Pool) -> Option<(&Arc<Pool>, Option<&Arc<Instance>>)> {
         let name = pool.name.as_str();
         let spec = self.pool_spec(name)?;
-        let lender =
-            self.pool(&spec.spares_from).filter(|lender| !lender.paused && !pool.paused)?;
+        let lender = self
+            .pool(&spec.spares_from)
+            .filter(|_| !self.is_paused(&spec.spares_from) && !self.is_paused(name))?;
         let has_one = count(self.ready_spares(&spec.spares_from)) > self.vacancies(lender);
         if !has_one
+            || self.pool_restriction(name).or(self.pool_restriction(&spec.spares_from)).is_some()
             || self.is_retiring(&spec.spares_from)
             || self.vacancies(pool) <= count(self.ready_spares(name))
         {
@@ -161,11 +176,12 @@ impl FleetState {
         };
         let failed = self
             .inactive_in(name)
-            .filter(|(node, _)| (node.health.latched && !node.is_only_held()) || node.is_lost());
+            .filter(|node| (node.health.latched && !node.is_only_held()) || node.is_lost());
         let booting = self
             .instances_in_state(InstanceState::PendingRegistration)
             .filter(|one| one.pool == pool.name);
-        let exchanged = failed.map(|(_, instance)| instance).chain(booting).find(is_alone);
+        let exchanged =
+            failed.filter_map(|node| self.instance_of(node)).chain(booting).find(is_alone);
         let counts = self.pool_counts(name);
         let has_room = counts.size() < pool.target && counts.occupancy() < spec.max_nodes;
         (exchanged.is_some() || has_room).then_some((lender, exchanged))
@@ -179,18 +195,23 @@ impl FleetState {
         }
         let totals = pool.spare_totals.clone().unwrap_or_default();
         let waiting: Vec<_> =
-            self.inactive_in(name).filter(|(node, _)| node.spare_since.is_some()).collect();
-        let idle = waiting.iter().map(|(node, _)| self.idle_cost(node, now));
+            self.inactive_in(name).filter(|node| node.spare_since.is_some()).collect();
+        let idle = waiting.iter().map(|node| self.idle_cost(node, now));
         let hour = (now, now.plus_ms(3_600_000));
-        let an_hour = waiting.iter().flat_map(|(_, one)| cost_by_day(one.price_per_hour, hour));
+        let an_hour = waiting.iter().flat_map(|node| cost_by_day(self.spare_price(node), hour));
+        // An activation counts from its start, and not only once the pool has a spare again.
+        let gpus = self.nodes.in_pool(name).map(|node| node.gpu_count).find(|gpus| *gpus > 0);
+        let active = totals.activated_ms.iter().filter(|_| self.supports(Feature::Incidents));
+        let active = active.map(|at_ms| now.as_ms().saturating_sub(*at_ms));
+        let active = active.map(|ms| ms.saturating_mul(gpus.unwrap_or(0).into()));
         Some(SparesInfo {
-            wanted: self.wanted_spares(name, pool.target),
+            wanted: self.target_and_spares(pool).1,
             ready: count(self.ready_spares(name)),
             cents_an_hour: cents(an_hour.map(|(_, nano_dollars)| nano_dollars)),
             idle_cents: cents(idle.chain([totals.idle_nano_dollars])),
             activations: totals.activations,
-            covered_gpu_seconds: totals.covered_gpu_ms / 1_000,
-            is_upper_bound: waiting.iter().all(|(_, one)| one.price_per_hour > 0.0)
+            covered_gpu_seconds: active.fold(totals.covered_gpu_ms, u64::saturating_add) / 1_000,
+            is_upper_bound: waiting.iter().all(|node| self.spare_price(node) > 0.0)
                 && self.has_upper_bound(name),
         })
     }
@@ -215,52 +236,52 @@ impl FleetState {
         Some(Arc::make_mut(pool).spare_totals.get_or_insert_default())
     }
 
+    fn spare_price(&self, node: &Node) -> f64 {
+        let recorded = self.instance_of(node).map(|instance| instance.price_per_hour);
+        recorded.or(self.external_pool_of(node).map(|one| one.price_per_hour)).unwrap_or(0.0)
+    }
+
     fn idle_cost(&self, node: &Node, now: LogTime) -> u64 {
-        let price = self.instance_of(node).map_or(0.0, |instance| instance.price_per_hour);
+        let price = self.spare_price(node);
         let days = cost_by_day(price, (node.spare_since.unwrap_or(now), now));
         days.map(|(_, nano_dollars)| nano_dollars).fold(0, u64::saturating_add)
     }
 
     fn in_service(&self, pool: &str) -> u32 {
-        self.pool_counts(pool).running.saturating_sub(count(self.out_of_service(pool)))
+        let members = self.member_count(pool).unwrap_or(self.pool_counts(pool).running);
+        members.saturating_sub(count(self.out_of_service(pool)))
     }
 
-    /// Returns the nodes of a pool's running instances that accept no work. Nodes that are cordoned
+    /// Returns the members of a pool that accept no work. Nodes that are cordoned
     /// only for an active check are left out, because the check is brief and needs no spare.
     pub fn out_of_service<'a>(&'a self, pool: &str) -> impl Iterator<Item = &'a Arc<Node>> {
-        let is_out = move |node: &Node| {
-            let is_only_checked = node.is_being_checked()
-                && node.spare_since.is_none()
-                && node.status() == NodeStatus::Cordoned;
-            (node.wants_attention() && !is_only_checked) || self.needs_cover(node)
+        let is_out = move |node: &Node| match node.state(false) {
+            _ if node.is_withheld() => self.needs_cover(node),
+            NodeState::Cordoned => !node.is_being_checked() || node.spare_since.is_some(),
+            state => !state.is_in_service(),
         };
         let unreachable = self.nodes_in_outage(pool).into_iter().map(|(node, _)| node);
         let inactive = self.running_in(pool, self.inactive_nodes().chain(self.nodes.withheld()));
-        let inactive = inactive.map(|(node, _)| node).filter(move |node| is_out(node));
+        let inactive = inactive.filter(move |node| is_out(node));
         inactive.chain(unreachable.filter(move |node| !is_out(node)))
     }
 
-    /// Returns the inactive nodes on a pool's running instances. An index avoids scanning healthy
-    /// nodes.
-    fn inactive_in<'a>(
-        &'a self,
-        pool: &str,
-    ) -> impl Iterator<Item = (&'a Arc<Node>, &'a Arc<Instance>)> {
+    /// Returns a pool's inactive members. An index avoids scanning healthy nodes.
+    fn inactive_in<'a>(&'a self, pool: &str) -> impl Iterator<Item = &'a Arc<Node>> {
         self.running_in(pool, self.inactive_nodes())
     }
 
-    /// Returns those of `nodes` that are on a pool's running instances.
+    /// Returns those of `nodes` that are members of a pool.
     fn running_in<'a>(
         &'a self,
         pool: &str,
         nodes: impl Iterator<Item = &'a Arc<Node>>,
-    ) -> impl Iterator<Item = (&'a Arc<Node>, &'a Arc<Instance>)> {
+    ) -> impl Iterator<Item = &'a Arc<Node>> {
         nodes
             .filter(move |node| {
                 !node.is_gone() && node.pool.as_ref().is_some_and(|own| own.as_str() == pool)
             })
-            .filter_map(|node| Some((node, self.instance_of(node)?)))
-            .filter(|(_, instance)| instance.state == InstanceState::Running)
+            .filter(|node| self.is_member(node))
     }
 }
 

@@ -5,19 +5,23 @@ use navarch_proto::{
     fleet::{Autoscaling, autoscaling::Strategy},
 };
 
-use super::model::Pool;
+use super::{mode::Mode, model::Pool};
 use crate::{state::FleetState, time::LogTime};
 
 impl FleetState {
     /// Returns a pool's API message. This scans the pool's nodes.
     pub fn pool_info(&self, pool: &Pool) -> api::PoolInfo {
         let name = pool.name.as_str();
+        let pause = self.pause_of(name);
         let spec = self.pool_spec(name).cloned().unwrap_or_default();
-        let counts = self.pool_counts(name);
+        let mut counts = self.pool_counts(name);
+        counts.running = self.member_count(name).unwrap_or(counts.running);
         let healthy = self.nodes_in_pool(name).filter(|node| self.is_serving(node)).count();
         api::PoolInfo {
             name: name.to_owned(),
-            target: pool.target,
+            target: self.target_and_spares(pool).0,
+            mode: Mode::of(&spec).to_string(),
+            external: spec.external.is_some(),
             min_nodes: spec.min_nodes,
             max_nodes: spec.max_nodes,
             size: counts.size(),
@@ -42,8 +46,10 @@ impl FleetState {
                 .demand
                 .as_ref()
                 .map(|one| LogTime::from_ms(one.since_ms).to_timestamp()),
-            paused: pool.paused,
-            paused_until: pool.paused_until.map(LogTime::to_timestamp),
+            paused: pause.is_some(),
+            fleet_paused: self.fleet_pause().is_some(),
+            pool_paused: pool.paused,
+            paused_until: pause.and_then(|pause| pause.until).map(LogTime::to_timestamp),
             retiring: spec.retiring,
             cooldown_until: pool.cooldown.earlier().map(LogTime::to_timestamp),
             scale_up_after: pool.cooldown.up.map(LogTime::to_timestamp),
@@ -51,6 +57,8 @@ impl FleetState {
             hold_until: pool.hold_until.map(LogTime::to_timestamp),
             revision: pool.revision.0,
             drifted: 0,
+            in_service: None,
+            out_of_service: None,
             failed_launches: pool.failed_launches(),
             next_launch_at: pool
                 .launch_failures

@@ -16,6 +16,7 @@ use crate::{
         record_backup, set_level, stand_down,
     },
     health::apply::{clear_rule_verdicts, findings, forgive_gpu, record_verdict},
+    incident::{self, apply::follow},
     instance::apply::{
         adopt_machine, fail_instance, keep_instance, record_boot, record_orphan, record_purchase,
         record_termination, request_instance, terminate_instance,
@@ -28,8 +29,9 @@ use crate::{
         accept_drain, finish_drain, holds, lifecycle, refuse_drain, requests, stale_drains, steps,
     },
     outcome::Refusal,
+    pause,
     pool::apply::{
-        hold_pool, hold_replacement, hold_scale_down, pause_pool, record_pool_demand,
+        hold_pool, hold_replacement, hold_scale_down, members, pause_pool, record_pool_demand,
         record_pool_metrics, remove_pool, retry_pool, scale_pool, set_pool_target, spares,
     },
     provider,
@@ -53,11 +55,13 @@ pub(crate) fn apply(
     let can_stop_operations = matches!(
         kind,
         Kind::PausePool(_)
+            | Kind::PauseFleet(_)
             | Kind::RecordBreaker(_)
             | Kind::OverrideBreaker(_)
             | Kind::ChangeRollout(_)
             | Kind::ApplyFleetSpec(_)
     );
+    let is_config = matches!(kind, Kind::ApplyFleetSpec(_));
     let accepted = match kind {
         Kind::RegisterNode(one) if has_countdowns => jobs::register(one, state, context),
         Kind::RecordPurchase(launch) => {
@@ -67,6 +71,9 @@ pub(crate) fn apply(
         }
         kind => dispatch(kind, state, context),
     }?;
+    if is_config {
+        follow::touch_open(state);
+    }
     lifecycle::settle_affected(state, context);
     if has_countdowns && can_stop_operations {
         jobs::recount(state, context);
@@ -95,6 +102,9 @@ pub(crate) fn dispatch(
         Kind::RecordJobResults(proposal) => record_job_results::apply(&proposal, state, context),
         Kind::RecordJobs(proposal) => jobs::apply(&proposal, state, context),
         Kind::ReopenDrain(proposal) => stale_drains::apply(&proposal, state, context),
+        Kind::RecordEvidence(report) => incident::apply::evidence::record(report, state),
+        Kind::AnnotateIncident(one) => incident::apply::proposals::annotate(one, state, context),
+        Kind::RecordSilence(one) => Ok(incident::apply::proposals::record_silence(&one, state)),
         Kind::OpenSession(proposal) => open_session::apply(proposal, state, context),
         Kind::ApplyFleetSpec(proposal) => apply_fleet_spec::apply(proposal, state, context),
         Kind::BeginAdoption(proposal) => begin_adoption::apply(proposal, state, context),
@@ -110,6 +120,7 @@ pub(crate) fn dispatch(
         Kind::AcceptDrain(proposal) => accept_drain::apply(&proposal, state, context),
         Kind::RefuseDrain(proposal) => refuse_drain::apply(&proposal, state, context),
         Kind::ForgetNode(proposal) => forget_node::apply(&proposal, state, context),
+        Kind::RemoveNodes(proposal) => forget_node::remove_all(&proposal, state, context),
         Kind::RecordDigest(proposal) => record_digest::apply(&proposal, state),
         Kind::DeclareLost(proposal) => declare_lost::apply(&proposal, state, context),
         Kind::ClearLost(proposal) => clear_lost::apply(&proposal, state, context),
@@ -131,6 +142,7 @@ pub(crate) fn dispatch(
         Kind::SetPoolTarget(proposal) => set_pool_target::apply(&proposal, state, context),
         Kind::HoldReplacement(proposal) => hold_replacement::apply(&proposal, state, context),
         Kind::PausePool(proposal) => pause_pool::apply(&proposal, state, context),
+        Kind::PauseFleet(proposal) => pause::apply::apply(&proposal, state, context),
         Kind::RetryPool(proposal) => retry_pool::apply(&proposal, state, context),
         Kind::HoldPool(proposal) => hold_pool::apply(&proposal, state, context),
         Kind::RecordObserved(proposal) => record_observed::apply(&proposal, state),
@@ -148,11 +160,13 @@ pub(crate) fn dispatch(
         Kind::RevokeToken(proposal) => tokens::revoke(&proposal, state, context),
         Kind::ForgetNodeSecret(proposal) => node_secret::forget(&proposal, state, context),
         Kind::RenewNodeSecret(proposal) => node_secret::renew(&proposal, state),
+        Kind::RecordMembers(proposal) => members::apply(&proposal, state, context),
         Kind::RecordSchedulerNodes(seen) => record_scheduler_nodes::apply(&seen, state, context),
         Kind::ReserveSpare(proposal) => spares::reserve(&proposal, state, context),
         Kind::ActivateSpare(proposal) => spares::activate(&proposal, state, context),
         Kind::RecordPoolDemand(proposal) => record_pool_demand::apply(proposal, state, context),
         Kind::HoldScaleDown(proposal) => hold_scale_down::apply(&proposal, state, context),
+        Kind::RecordProblems(proposal) => crate::problem::recorded::apply(&proposal, state),
         Kind::RecordAlert(proposal) => alert::apply::apply(&proposal, state, context),
         Kind::RecordAdministration(proposal) => {
             record_administration::apply(&proposal, context, state.level())

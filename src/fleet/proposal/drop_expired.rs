@@ -7,6 +7,7 @@ use crate::{
     event::{Context, Event, EventKind, Subject},
     health::apply::{quarantined_gpus, rule_notices},
     ids::{CommandId, InstanceId, NodeId, PoolName},
+    incident::apply::follow,
     limits::{MAX_EXPIRED, RETAIN_COMMANDS_MS},
     node::{apply::forget_node, model::Node},
     pool::metrics::PoolMetrics,
@@ -28,6 +29,7 @@ pub(super) fn apply(state: &mut FleetState, context: &mut Context<'_>) -> Accept
     count += quarantined_gpus::drop_expired(state, context, MAX_EXPIRED - count);
     count += state.histories.drop_expired(context.now, MAX_EXPIRED - count);
     count += state.gpu_records.drop_expired(context.now, MAX_EXPIRED - count);
+    count += follow::drop_expired(state, MAX_EXPIRED - count);
     count += rule_notices::drop_expired(state, context, MAX_EXPIRED - count);
     count += state.requests.drop_expired(context.now, MAX_EXPIRED - count);
     Accepted { count: count as u64, ..Accepted::default() }

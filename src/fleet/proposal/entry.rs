@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use navarch_proto::{
     api::FleetEvent,
-    fleet::{Accepted, Outcome, RequestKey, outcome},
+    fleet::{Accepted, Outcome, RequestKey, outcome, proposal::Kind},
 };
 use prost::Message as _;
 
@@ -16,6 +16,7 @@ use crate::{
     event::Context,
     idempotency_table::{Lookup, RequestId, StoredOutcome},
     ids::{SessionId, check_text},
+    incident::apply::follow,
     outcome::{Applied, ApplyFault, Refusal},
     state::FleetState,
     time::LogTime,
@@ -36,6 +37,8 @@ impl FleetState {
     /// Fails if this build does not understand the entry. The replica must then stop.
     pub fn apply(&mut self, index: u64, payload: &[u8]) -> Result<Applied, ApplyFault> {
         let envelope = check_envelope(index, payload)?;
+        let (previous, is_new_leader) =
+            (self.log_time, matches!(envelope.kind, Kind::OpenSession(_)));
         // The timestamp of the entry that opens a leader session comes from the clocks of a
         // majority of replicas, not from the leader's clock alone.
         self.log_time = self.log_time.max(LogTime::from_ms(envelope.stamp_ms()));
@@ -44,10 +47,17 @@ impl FleetState {
         let origin = envelope.origin.clone();
         let context = Context::new(index, self.log_time, &actor, &request_id);
         let mut context = context.admitted(&token_id, &origin);
+        if self.supports(Feature::Incidents) {
+            self.nodes.watch_changes();
+        }
         let outcome = match self.admit(envelope, &mut context) {
             Ok(outcome) => outcome,
             Err(refusal) => self.refuse(refusal, &mut context),
         };
+        if is_new_leader && self.session.id == SessionId(index) {
+            follow::skip_gap(self, previous);
+        }
+        follow::changed_nodes(self);
         let events = context.take_events();
         Ok(Applied { outcome, events: self.log_events(events) })
     }

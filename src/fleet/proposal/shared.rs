@@ -37,8 +37,9 @@ pub(crate) fn pool(state: &FleetState, name: &str) -> Result<Arc<Pool>, Refusal>
     })
 }
 
-/// Rejects the proposal if the pool is being removed.
-pub(crate) fn check_not_retiring(state: &FleetState, pool: &Pool) -> Result<(), Refusal> {
+/// Refuses to resize a pool that is external or being removed.
+pub(crate) fn check_resizable(state: &FleetState, pool: &Pool) -> Result<(), Refusal> {
+    check_not_external(state, pool)?;
     if !state.is_retiring(pool.name.as_str()) {
         return Ok(());
     }
@@ -75,4 +76,16 @@ pub(crate) fn accepted_instance(state: &FleetState, id: &str) -> Accepted {
 pub(crate) fn accepted_pool(state: &FleetState, name: &str) -> Accepted {
     let revision = state.pools.get(name).map_or(0, |pool| pool.revision.0);
     Accepted { revision, ..Accepted::default() }
+}
+
+/// Refuses a request that concerns the launches or the size of an external pool.
+pub(crate) fn check_not_external(state: &FleetState, pool: &Pool) -> Result<(), Refusal> {
+    match state.external_pool(pool.name.as_str()) {
+        Some(_) => Err(Refusal::precondition(format!(
+            "pool {} is external, so Navarch does not scale it or manage instances in it; add or \
+             remove machines in the system that owns them",
+            pool.name
+        ))),
+        None => Ok(()),
+    }
 }

@@ -7,6 +7,7 @@ use crate::{
     instance::state::InstanceState,
     node::model::Node,
     operation::{
+        hand_over::ReplaceMethod,
         model::{Cause, OperationState, Step},
         need::Need,
         repair_action::RepairAction,
@@ -51,6 +52,21 @@ impl FleetState {
         let lacks = |action| (!node.allows_repair(action)).then(|| not_allowed(action.name()));
         let (program, goal) = (&rollout.spec.program, rollout.goal());
         match goal {
+            Step::Terminate
+                if !rollout.spec.expected_driver.is_empty()
+                    && self
+                        .external_pool_of(node)
+                        .is_some_and(|pool| pool.replace == ReplaceMethod::Karpenter.name()) =>
+            {
+                Some(
+                    "Karpenter may launch no replacement to verify; omit --expect-driver"
+                        .to_owned(),
+                )
+            }
+            Step::Terminate if self.external_pool_of(node).is_some() => {
+                let reason = "an external pool cannot launch a machine first; omit --max-surge";
+                (rollout.spec.max_surge > Some(0)).then(|| reason.to_owned())
+            }
             Step::Terminate | Step::RepairHost if self.instance_of(node).is_none() => Some(
                 "Navarch did not launch the machine; adopt it with `navarch instance adopt`, or \
                  narrow the selection"
@@ -82,7 +98,7 @@ impl FleetState {
     /// Returns whether the rollout can start on a pending node.
     pub fn readiness(&self, rollout: &Rollout, id: &NodeId, member: &Member) -> Readiness {
         let Some(node) = self.node(id.as_str()).filter(|node| !self.is_leaving(node)) else {
-            return Readiness::Lost("the machine was terminated outside the rollout".to_owned());
+            return Readiness::Lost("the node was removed outside the rollout".to_owned());
         };
         if node.pool != member.pool {
             return Readiness::Lost("the node has moved to another pool".to_owned());
@@ -195,6 +211,7 @@ impl FleetState {
     /// replacement is still pending.
     pub(crate) fn member_result(
         &self,
+        rollout: &Rollout,
         id: &NodeId,
         member: &Member,
         now: LogTime,
@@ -202,7 +219,10 @@ impl FleetState {
         if self.node(id.as_str()).is_some_and(|node| node.operation().is_some()) {
             return None;
         }
-        match self.successor_result(member, now) {
+        if let Some(operation) = self.removal_by_owner(id, member) {
+            return self.owner_result(operation, now);
+        }
+        match self.replacement_result(rollout, member, now) {
             Some(Ok(message)) => Some((MemberState::Succeeded, message)),
             Some(Err(message)) => Some((MemberState::Failed, message)),
             None => {
@@ -220,6 +240,8 @@ impl FleetState {
 
     /// Returns whether an `AdvanceRollout` proposal would record a result.
     pub fn has_due_results(&self, rollout: &Rollout, now: LogTime) -> bool {
-        rollout.in_progress().any(|(id, member)| self.member_result(id, member, now).is_some())
+        rollout
+            .in_progress()
+            .any(|(id, member)| self.member_result(rollout, id, member, now).is_some())
     }
 }

@@ -1,5 +1,6 @@
 //! What workload systems report about nodes and jobs, and whether work may be ended.
 
+pub(crate) mod activity;
 pub(crate) mod apply;
 pub(crate) mod job_table;
 pub(crate) mod model;

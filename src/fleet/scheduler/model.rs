@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use navarch_proto::fleet::{NotReady, SchedulerNodeRecord};
+use navarch_proto::fleet::{MachineActivity, NotReady, SchedulerNodeRecord};
 
 use crate::{
     limits::MAX_REASON_BYTES,
@@ -18,17 +18,24 @@ pub struct SchedulerStatus {
     pub is_automatic: bool,
     /// The work that the node's drain is waiting for, or empty if none is known.
     pub waits_for: Arc<str>,
+    /// What other systems are doing with the machine. Needs feature level 3.
+    pub activity: MachineActivity,
     /// Why the scheduler cannot use the node. Read it through `FleetState::not_ready`.
     pub not_ready: Option<NotReady>,
+    /// When Navarch took over an automatic cordon in order to lift it, in milliseconds, or 0 if it
+    /// has not done so recently. Needs feature level 3.
+    pub taken_over_ms: u64,
 }
 
 impl SchedulerStatus {
     /// Converts a record, returning `None` if all fields have default values.
     pub fn of_record(record: &SchedulerNodeRecord) -> Option<Arc<Self>> {
         Self {
+            activity: record.activity(),
             cordoned_by_us: record.cordoned_by_us,
             cordoned_by_others: stored(&record.cordoned_by_others, MAX_REASON_BYTES),
             is_automatic: record.is_automatic,
+            taken_over_ms: record.taken_over_ms,
             waits_for: stored(&record.waits_for, MAX_REASON_BYTES),
             not_ready: record.not_ready.as_ref().map(|one| NotReady {
                 reason: cut(&one.reason, MAX_REASON_BYTES).to_owned(),

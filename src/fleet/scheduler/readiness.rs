@@ -35,6 +35,12 @@ impl Node {
         self.unusable().filter(|one| one.verdict() != Verdict::Unspecified)
     }
 
+    /// Returns whether the node's operation is at its verification.
+    #[doc(hidden)]
+    pub fn is_being_verified(&self) -> bool {
+        self.operation().is_some_and(|one| one.step() == Some(Step::Verify))
+    }
+
     /// Returns whether the node is new, and its scheduler has not been able to use it yet.
     pub(crate) fn is_joining(&self) -> bool {
         self.unusable().is_some_and(|one| one.is_joining)
@@ -72,7 +78,7 @@ impl FleetState {
     /// Returns whether jobs can start on the node: it is serving, and is not cordoned.
     #[doc(hidden)]
     pub fn accepts_jobs(&self, node: &Node) -> bool {
-        self.is_serving(node) && !node.wants_attention() && !node.is_cordoned_by_others()
+        self.node_state(node, false).is_in_service()
     }
 
     /// Returns how long a node may stay unusable for its scheduler, in milliseconds. Returns `None`
@@ -80,6 +86,11 @@ impl FleetState {
     /// covers pools whose machines do other work. Even there, a new machine must join if the one
     /// that it replaces had.
     pub fn join_timeout_ms(&self, node: &Node) -> Option<u64> {
+        // The owner of an external pool may handle such nodes itself, so there is no default.
+        if self.external_pool_of(node).is_some() {
+            let ms = self.spec_of(node)?.workload.as_ref()?.join_timeout_ms;
+            return (ms > 0 && self.has_scheduler(node)).then_some(ms);
+        }
         let spec = self.pool_spec(self.instance_of(node)?.pool.as_str())?;
         let must_follow = node.joined_scheduler && node.is_joining();
         let must_join = spec.workload.is_some() || scales_by_demand(spec) || must_follow;
@@ -91,6 +102,7 @@ impl FleetState {
     #[doc(hidden)]
     pub fn scheduler_wait_ms(&self, node: &Node) -> u64 {
         let spec = self.instance_of(node).and_then(|one| self.pool_spec(one.pool.as_str()));
+        let spec = spec.or(self.external_pool_of(node).and(self.spec_of(node)));
         let configured = spec.and_then(|spec| Some(spec.workload.as_ref()?.join_timeout_ms));
         let default_ms = self.settings.registration_timeout_ms.saturating_mul(2);
         configured.filter(|ms| *ms > 0).unwrap_or(default_ms)

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use crate::{
-    breaker::model::BreakerTrip, instance::state::InstanceState, node::model::Node,
-    operation::gate::usage::PER_HOUR_PERCENT, state::FleetState,
+    breaker::model::BreakerTrip, node::model::Node, operation::gate::usage::PER_HOUR_PERCENT,
+    state::FleetState,
 };
 
 const HOUR_MS: u64 = 3_600_000;
@@ -21,8 +21,7 @@ impl FleetState {
         !node.is_lost() && self.domain_trips().any(|trip| trip.unreachable.contains(&node.id))
     }
 
-    /// Returns a pool's nodes that are in an outage and have a running instance, each with the full
-    /// hours that the outage has lasted.
+    /// Returns a pool's members that are in an outage, each with the full hours that it has lasted.
     pub fn nodes_in_outage(&self, pool: &str) -> Vec<(&Arc<Node>, u64)> {
         let mut all = Vec::new();
         for trip in self.domain_trips() {
@@ -30,11 +29,9 @@ impl FleetState {
             let nodes = trip.unreachable.iter().filter_map(|id| self.nodes.get(id.as_str()));
             let counts = |node: &&Arc<Node>| {
                 !node.is_lost()
-                    && self.instance_of(node).is_some_and(|one| {
-                        one.pool.as_str() == pool
-                            && one.state == InstanceState::Running
-                            && !one.is_being_replaced()
-                    })
+                    && self.is_member(node)
+                    && node.pool.as_ref().is_some_and(|own| own.as_str() == pool)
+                    && self.instance_of(node).is_none_or(|one| !one.is_being_replaced())
             };
             all.extend(nodes.filter(counts).map(|node| (node, hours)));
         }

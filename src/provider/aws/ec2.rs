@@ -12,7 +12,7 @@ use crate::{
     http::HttpOptionsError,
 };
 
-const VERSION: &str = "2016-11-15";
+pub(super) const VERSION: &str = "2016-11-15";
 const FORM: &str = "application/x-www-form-urlencoded; charset=utf-8";
 
 /// The query parameters of an EC2 call, other than `Action` and `Version`.
@@ -93,7 +93,7 @@ impl Ec2 {
         self.send(sts, ("sts", region, ACTION), body, Purpose::Read).await
     }
 
-    async fn send<T: DeserializeOwned>(
+    pub(super) async fn send<T: DeserializeOwned>(
         &self,
         api: &CloudApi,
         (service, region, action): (&str, &str, &str),
@@ -134,7 +134,7 @@ impl Ec2 {
     }
 }
 
-fn form(action: &str, version: &str, parameters: &Parameters) -> String {
+pub(super) fn form(action: &str, version: &str, parameters: &Parameters) -> String {
     let mut url = Url::parse("http://form")
         .unwrap_or_else(|_| unreachable!("the hard-coded URL should always be valid"));
     let pairs = parameters.iter().map(|(name, value)| (name.as_str(), value.as_str()));

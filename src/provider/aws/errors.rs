@@ -59,6 +59,7 @@ pub(super) fn refused(kind: Kind, reply: &Reply, now_ms: u64) -> ProviderError {
         }
         "AuthFailure"
         | "UnauthorizedOperation"
+        | "AccessDenied"
         | "PendingVerification"
         | "OptInRequired"
         | "Blocked"

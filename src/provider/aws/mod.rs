@@ -13,6 +13,7 @@
 //! | `template.rs`, `efa.rs` | Launch templates, and the network cards of an instance type |
 //! | `reservations.rs` | Capacity Reservations and Capacity Blocks |
 //! | `terminations.rs` | Terminates instances in batches |
+//! | `groups.rs` | Has Auto Scaling groups replace their instances |
 //! | `topology.rs` | The locations of instances |
 //! | `credentials.rs`, `chain.rs` | Caches the access key, and finds it as the AWS CLI does |
 //! | `instance_role.rs`, `sdk_http.rs` | The metadata service, and HTTP for the SDK's credential providers |
@@ -23,6 +24,7 @@ mod credentials;
 mod ec2;
 mod efa;
 mod errors;
+mod groups;
 mod instance_role;
 mod launch;
 mod provider;
@@ -36,6 +38,8 @@ mod terminations;
 mod topology;
 mod wire;
 
+#[doc(hidden)]
+pub use groups::ec2_machine;
 pub(super) use provider::AwsProvider;
 pub use provider::configured_aws_regions;
 #[doc(hidden)]

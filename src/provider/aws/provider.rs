@@ -264,6 +264,10 @@ impl Provider for AwsProvider {
         Ok(Termination::NeverExisted)
     }
 
+    fn scaling_groups(&self) -> Option<&dyn crate::ScalingGroups> {
+        Some(self)
+    }
+
     async fn restart(&self, provider_ref: &str, session: u64) -> Result<Restart, ProviderError> {
         let change = Purpose::Change { session };
         // Check the state first, because EC2 may accept a reboot of a terminated instance.

@@ -113,8 +113,7 @@ impl Api {
 
     /// Returns the current time in the format of the API's timestamps.
     pub(super) fn now(&self) -> String {
-        let now = Timestamp::from_millisecond(i64::try_from(self.clock().wall_ms()).unwrap_or(0));
-        now.unwrap_or_default().strftime("%Y-%m-%dT%H:%M:%SZ").to_string()
+        timestamp(self.clock().wall_ms())
     }
 
     /// Sends a request with an optional media type and body.
@@ -288,4 +287,10 @@ pub(super) fn refused(reply: &Reply) -> SchedulerError {
         code if code.is_client_error() => SchedulerError::Refused(detail),
         code => SchedulerError::Failed(format!("the API server returned {code}: {detail}")),
     }
+}
+
+/// Formats Unix milliseconds like the API's timestamps.
+pub(super) fn timestamp(at_ms: u64) -> String {
+    let at = Timestamp::from_millisecond(i64::try_from(at_ms).unwrap_or(0));
+    at.unwrap_or_default().strftime("%Y-%m-%dT%H:%M:%SZ").to_string()
 }

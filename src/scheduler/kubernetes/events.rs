@@ -1,9 +1,10 @@
-//! Records for a Pod's owner what happened to it. Source: "Event" (core/v1), Kubernetes API reference.
+//! Records what happened to a Pod or a Node. Source: "Event" (core/v1), Kubernetes API reference.
 
+use http::StatusCode;
 use serde_json::json;
 
-use super::api::{Api, refused};
-use crate::{SchedulerError, Work};
+use super::api::{Api, refused, timestamp};
+use crate::{NodeEvent, SchedulerError, SchedulerNode, Work};
 
 /// Creates a warning about the Pod, and one about its owner, which outlives it.
 pub(super) async fn create(
@@ -32,4 +33,25 @@ pub(super) async fn create(
         }
     }
     Ok(())
+}
+
+/// Creates an Event about a Node, unless it exists. Such Events belong in the namespace `default`.
+pub(super) async fn create_for_node(
+    api: &Api,
+    node: &SchedulerNode,
+    event: &NodeEvent,
+) -> Result<(), SchedulerError> {
+    let (at, kind) = (timestamp(event.at_ms), if event.is_warning { "Warning" } else { "Normal" });
+    let event = json!({
+        "metadata": { "name": format!("navarch-{}", event.id), "namespace": "default" },
+        "involvedObject": {
+            "apiVersion": "v1", "kind": "Node", "name": node.name, "uid": node.ownership.uid,
+        },
+        "type": kind, "reason": event.topic, "message": event.text,
+        "source": { "component": "navarch" }, "reportingComponent": "navarch",
+        "firstTimestamp": at, "lastTimestamp": at, "count": 1,
+    });
+    let reply = api.post(&["api", "v1", "namespaces", "default", "events"], &event).await?;
+    let exists = reply.status.is_success() || reply.status == StatusCode::CONFLICT;
+    if exists { Ok(()) } else { Err(refused(&reply)) }
 }

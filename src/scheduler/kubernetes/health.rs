@@ -8,8 +8,20 @@ use super::{
 };
 use crate::SchedulerError;
 
-/// The node condition that reports Navarch's health verdict.
-const CONDITION: &str = "NavarchHealthy";
+/// A node condition that Navarch writes.
+#[derive(Clone, Copy)]
+pub(super) struct OwnCondition {
+    pub(super) kind: &'static str,
+    pub(super) status: &'static str,
+    reason: &'static str,
+}
+
+pub(super) const HEALTHY: OwnCondition =
+    OwnCondition { status: "True", reason: "Healthy", ..UNHEALTHY };
+pub(super) const UNHEALTHY: OwnCondition =
+    OwnCondition { kind: "NavarchHealthy", status: "False", reason: "Unhealthy" };
+pub(super) const NEEDS_REPLACEMENT: OwnCondition =
+    OwnCondition { kind: "NavarchNeedsReplacement", status: "True", reason: "HandedOver" };
 
 #[derive(Deserialize)]
 struct Node {
@@ -23,17 +35,18 @@ struct Conditions {
     conditions: Vec<Condition>,
 }
 
-/// Updates the node's health condition if it has changed. `why` is empty for a healthy node.
+/// Updates a condition of the node if it has changed. Without `why`, it is deleted.
 pub(super) async fn update_condition(
     api: &Api,
     node: &str,
-    why: &str,
+    own: OwnCondition,
+    why: Option<&str>,
 ) -> Result<(), SchedulerError> {
     let reply = api.get(&["api", "v1", "nodes", node]).await?;
     let current = decode::<Node>(&reply)?.status.conditions;
-    let current = current.iter().find(|condition| condition.kind == CONDITION);
+    let current = current.iter().find(|condition| condition.kind == own.kind);
     let now = api.now();
-    let Some(condition) = condition(current, why, &now) else { return Ok(()) };
+    let Some(condition) = condition(current, own, why, &now) else { return Ok(()) };
     let patch = json!({ "status": { "conditions": [condition] } });
     let path = ["api", "v1", "nodes", node, "status"];
     let reply = api.patch(&path, Patch::Strategic, &patch).await?;
@@ -45,15 +58,22 @@ pub(super) async fn update_condition(
 }
 
 /// Returns the condition to write, or `None` if the node already has it.
-fn condition(current: Option<&Condition>, why: &str, now: &str) -> Option<Value> {
-    let (status, reason) =
-        if why.is_empty() { ("True", "Healthy") } else { ("False", "Unhealthy") };
+fn condition(
+    current: Option<&Condition>,
+    own: OwnCondition,
+    why: Option<&str>,
+    now: &str,
+) -> Option<Value> {
+    let OwnCondition { kind, status, reason } = own;
+    let Some(why) = why else {
+        return current.map(|_| json!({ "type": kind, "$patch": "delete" }));
+    };
     let same = |current: &Condition| current.status == status;
     if current.is_some_and(|current| same(current) && current.message == why) {
         return None;
     }
     let mut condition = json!({
-        "type": CONDITION, "status": status, "reason": reason, "message": why, "lastHeartbeatTime": now,
+        "type": kind, "status": status, "reason": reason, "message": why, "lastHeartbeatTime": now,
     });
     // Omitting the transition time keeps its old value. A new message alone does not count as a
     // transition.

@@ -1,38 +1,51 @@
+//! Sets and removes Navarch's taint, and its protection of a node from autoscalers.
+
+use std::collections::BTreeMap;
+
 use reqwest::StatusCode;
 use serde::{Deserialize, de::IgnoredAny};
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
 use super::{
     api::{Api, Patch, Status, decode},
-    names::TAINT,
-    node::REASON,
+    names::{OPT_OUTS, REASON, TAINT},
 };
 use crate::SchedulerError;
 
-/// The maximum number of attempts at a taint update that conflicts with other writers.
+/// The maximum number of attempts at an update that conflicts with other writers.
 const ATTEMPTS: usize = 5;
+/// The annotation that lists the opt-outs that Navarch has set, each as `KEY` or `KEY=OLD_VALUE`.
+const PROTECTION: &str = "navarch.dev/protection";
 
 /// A node with its taints as raw JSON. All their fields are kept, because a patch replaces the
 /// whole list.
 #[derive(Deserialize)]
-struct TaintedNode {
-    metadata: Metadata,
+pub(super) struct StoredNode {
+    pub(super) metadata: Metadata,
     #[serde(default)]
     spec: Spec,
 }
 
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
-struct Metadata {
-    resource_version: String,
+pub(super) struct Metadata {
+    /// With this in a request, the server returns 409 if the node changed after it was read.
+    pub(super) resource_version: String,
     #[serde(default)]
-    annotations: Annotations,
+    pub(super) uid: String,
+    pub(super) deletion_timestamp: Option<String>,
+    #[serde(default)]
+    pub(super) finalizers: Vec<String>,
+    #[serde(default)]
+    pub(super) labels: BTreeMap<String, String>,
+    #[serde(default)]
+    annotations: Value,
 }
 
-#[derive(Default, Deserialize)]
-struct Annotations {
-    #[serde(rename = "navarch.dev/reason")]
-    reason: Option<String>,
+impl Metadata {
+    pub(super) fn annotation(&self, key: &str) -> Option<&str> {
+        self.annotations[key].as_str()
+    }
 }
 
 #[derive(Default, Deserialize)]
@@ -41,49 +54,101 @@ struct Spec {
     taints: Vec<Value>,
 }
 
-/// Sets Navarch's taint and reason annotation, or removes both if `reason` is `None`. A missing
-/// node is not an error.
-pub(super) async fn set_taint(
+/// Reads a node from the API server, or returns `None` if there is none of that name.
+pub(super) async fn read(api: &Api, node: &str) -> Result<Option<StoredNode>, SchedulerError> {
+    let reply = api.get(&["api", "v1", "nodes", node]).await?;
+    if reply.status == StatusCode::NOT_FOUND && Status::read(&reply.body).is_missing("nodes") {
+        return Ok(None);
+    }
+    decode(&reply).map(Some)
+}
+
+/// Applies the merge patch, if any, that `change` returns. A missing node is not an error.
+pub(super) async fn update(
     api: &Api,
     node: &str,
-    reason: Option<&str>,
+    change: impl Fn(StoredNode) -> Option<Value> + Send + Sync,
 ) -> Result<(), SchedulerError> {
-    let path = ["api", "v1", "nodes", node];
     for _ in 0..ATTEMPTS {
-        let reply = api.get(&path).await?;
-        if reply.status == StatusCode::NOT_FOUND && Status::read(&reply.body).is_missing("nodes") {
-            return Ok(());
-        }
-        let Some(patch) = patch(decode(&reply)?, reason) else { return Ok(()) };
-        let reply = api.patch(&path, Patch::Merge, &patch).await?;
+        let Some(patch) = read(api, node).await?.and_then(&change) else { return Ok(()) };
+        let reply = api.patch(&["api", "v1", "nodes", node], Patch::Merge, &patch).await?;
         // If another client modified or deleted the node, the loop reads it again.
         if !matches!(reply.status, StatusCode::CONFLICT | StatusCode::NOT_FOUND) {
             return decode::<IgnoredAny>(&reply).map(drop);
         }
     }
     let message = format!(
-        "node {node} was modified concurrently {ATTEMPTS} times while updating its taint \
-         {TAINT}; find out which client updates the node so often"
+        "node {node} was modified concurrently {ATTEMPTS} times while Navarch was updating it; \
+         find out which client updates the node so often"
     );
     Err(SchedulerError::Failed(message))
 }
 
+/// Sets Navarch's taint and reason annotation, or removes both if `reason` is `None`.
+pub(super) async fn set_taint(
+    api: &Api,
+    node: &str,
+    reason: Option<&str>,
+    protects: bool,
+) -> Result<(), SchedulerError> {
+    update(api, node, |stored| patch(stored, reason, protects)).await
+}
+
+pub(super) async fn set_protection(
+    api: &Api,
+    node: &str,
+    protects: bool,
+) -> Result<(), SchedulerError> {
+    let change = |StoredNode { metadata, .. }| {
+        let changes = Some(protection(&metadata, protects)).filter(|all| !all.is_empty())?;
+        let version = metadata.resource_version;
+        Some(json!({ "metadata": { "resourceVersion": version, "annotations": changes } }))
+    };
+    update(api, node, change).await
+}
+
 /// Returns the required patch, or `None` if nothing changes. Other taints are preserved.
-fn patch(node: TaintedNode, reason: Option<&str>) -> Option<Value> {
-    let TaintedNode { metadata, spec: Spec { mut taints } } = node;
+fn patch(node: StoredNode, reason: Option<&str>, protects: bool) -> Option<Value> {
+    let StoredNode { metadata, spec: Spec { mut taints } } = node;
     let is_ours = |taint: &Value| taint["key"] == TAINT;
-    let is_held = taints.iter().any(is_ours);
-    if is_held == reason.is_some() && metadata.annotations.reason.as_deref() == reason {
+    let (is_held, mut changes) = (taints.iter().any(is_ours), protection(&metadata, protects));
+    if is_held == reason.is_some() && metadata.annotation(REASON) == reason && changes.is_empty() {
         return None;
     }
     taints.retain(|taint| !is_ours(taint));
     if reason.is_some() {
         taints.push(json!({ "key": TAINT, "effect": "NoSchedule" }));
     }
-    // With the resource version set, the server returns 409 if the node changed after it was read.
-    let version = metadata.resource_version;
-    let metadata = json!({ "resourceVersion": version, "annotations": { REASON: reason } });
+    changes.insert(REASON.to_owned(), json!(reason));
+    let metadata = json!({ "resourceVersion": metadata.resource_version, "annotations": changes });
     Some(json!({ "metadata": metadata, "spec": { "taints": taints } }))
+}
+
+/// Returns the changes of annotations that set or remove Navarch's protection.
+pub(super) fn protection(node: &Metadata, protects: bool) -> Map<String, Value> {
+    let mut changes = Map::new();
+    match (node.annotation(PROTECTION), protects) {
+        (None, true) => {
+            let mut own = Vec::new();
+            for key in OPT_OUTS.into_iter().filter(|key| node.annotation(key) != Some("true")) {
+                own.push(node.annotation(key).map_or(key.to_owned(), |old| format!("{key}={old}")));
+                changes.insert(key.to_owned(), json!("true"));
+            }
+            changes.insert(PROTECTION.to_owned(), json!(own.join(",")));
+        }
+        (Some(own), false) => {
+            for entry in own.split(',') {
+                let (key, old) =
+                    entry.split_once('=').map_or((entry, None), |(key, old)| (key, Some(old)));
+                if OPT_OUTS.contains(&key) && node.annotation(key) == Some("true") {
+                    changes.insert(key.to_owned(), json!(old));
+                }
+            }
+            changes.insert(PROTECTION.to_owned(), Value::Null);
+        }
+        (None, false) | (Some(_), true) => {}
+    }
+    changes
 }
 
 #[cfg(test)]
@@ -99,17 +164,39 @@ mod tests {
         };
         let theirs = json!({ "key": "gpu", "value": "h100", "effect": "NoExecute", "timeAdded": "2026-11-27T10:00:00Z" });
         let ours = json!({ "key": TAINT, "effect": "NoSchedule" });
-        let held = patch(node(json!([theirs]), Value::Null), Some("XID 79")).unwrap();
+        let held = patch(node(json!([theirs]), Value::Null), Some("XID 79"), false).unwrap();
         assert_eq!(held["spec"]["taints"], json!([theirs, ours]));
         assert_eq!(
             held["metadata"],
             json!({ "resourceVersion": "7", "annotations": { REASON: "XID 79" } })
         );
         let both = || node(json!([ours, theirs]), json!("XID 79"));
-        assert_eq!(patch(both(), Some("XID 79")), None);
-        let released = patch(both(), None).unwrap();
+        assert_eq!(patch(both(), Some("XID 79"), false), None);
+        let released = patch(both(), None, false).unwrap();
         assert_eq!(released["spec"]["taints"], json!([theirs]));
         assert_eq!(released["metadata"]["annotations"][REASON], Value::Null);
-        assert_eq!(patch(node(json!([theirs]), Value::Null), None), None);
+        assert_eq!(patch(node(json!([theirs]), Value::Null), None, false), None);
+    }
+
+    #[test]
+    fn protection_is_set_with_the_taint_and_only_navarchs_part_is_undone() {
+        let node = |annotations: &Value| {
+            let metadata = json!({ "resourceVersion": "7", "annotations": annotations });
+            serde_json::from_value(json!({ "metadata": metadata })).unwrap()
+        };
+        let [scale_down, disrupt] = OPT_OUTS;
+        for (theirs, restored) in [("true", None), ("false", Some(json!("false")))] {
+            let held = patch(node(&json!({ scale_down: theirs })), Some("XID"), true).unwrap();
+            assert_eq!(held["spec"]["taints"][0]["key"], TAINT);
+            let mut annotations = held["metadata"]["annotations"].clone();
+            assert_eq!(annotations[disrupt], "true");
+            annotations[scale_down] = json!("true");
+            let released = patch(node(&annotations), None, false).unwrap();
+            let released = &released["metadata"]["annotations"];
+            assert_eq!(released.get(scale_down), restored.as_ref());
+            for key in [disrupt, PROTECTION, REASON] {
+                assert_eq!(released.get(key), Some(&Value::Null), "{key}");
+            }
+        }
     }
 }

@@ -12,6 +12,8 @@
 //! | `pod` | which Pods count as work, and which can be rescheduled |
 //! | `waiting`, `gang`, `devices`, `quantity` | what pending Pods need |
 //! | `hold`, `evict`, `health`, `events` | updates to nodes and Pods |
+//! | `gpu_clients` | the GPU Operator's daemons, and the device plugin |
+//! | `owners` | autoscalers, the GPU Operator, and requests to replace a machine |
 //! | `returns` | Pods that come back after their eviction |
 //! | `topology` | the labels that state a node's location |
 //! | `finished` | the results of terminated Pods |
@@ -49,6 +51,9 @@ mod finished;
 #[cfg(test)]
 mod fuzz_test;
 mod gang;
+mod gpu_clients;
+#[cfg(test)]
+mod gpu_clients_test;
 mod health;
 mod hold;
 mod kubeconfig;
@@ -60,6 +65,7 @@ mod mock_server;
 mod names;
 mod node;
 mod options;
+mod owners;
 mod pod;
 #[cfg(test)]
 mod pod_test;
@@ -85,6 +91,7 @@ use std::{
 
 use async_trait::async_trait;
 use http::StatusCode;
+use navarch_proto::fleet::HandOver;
 use serde_json::json;
 
 use self::{
@@ -99,7 +106,10 @@ pub use self::{
     options::KubernetesOptions,
     topology::{labeled_location, needs_labels, topology_labels},
 };
-use crate::{Ending, Eviction, FinishedWork, Scheduler, SchedulerError, Snapshot, Work};
+use crate::{
+    Ending, Eviction, FinishedWork, NodeEvent, OwnerRequest, Scheduler, SchedulerError,
+    SchedulerNode, Snapshot, Work,
+};
 
 /// A scheduler client for a Kubernetes cluster.
 ///
@@ -208,15 +218,69 @@ impl Scheduler for Kubernetes {
     }
 
     async fn hold(&self, node: &str, reason: &str) -> Result<(), SchedulerError> {
-        self.record_write(node, hold::set_taint(&self.connection()?.api, node, Some(reason)).await)
+        self.record_write(
+            node,
+            hold::set_taint(&self.connection()?.api, node, Some(reason), false).await,
+        )
     }
 
     async fn release(&self, node: &str) -> Result<(), SchedulerError> {
-        self.record_write(node, hold::set_taint(&self.connection()?.api, node, None).await)
+        self.record_write(node, hold::set_taint(&self.connection()?.api, node, None, false).await)
+    }
+
+    async fn hold_protected(&self, node: &str, reason: &str) -> Result<(), SchedulerError> {
+        self.record_write(
+            node,
+            hold::set_taint(&self.connection()?.api, node, Some(reason), true).await,
+        )
+    }
+
+    async fn set_protection(&self, node: &str, protects: bool) -> Result<(), SchedulerError> {
+        self.record_write(node, hold::set_protection(&self.connection()?.api, node, protects).await)
+    }
+
+    async fn hand_over(
+        &self,
+        target: &HandOver,
+        request: &OwnerRequest,
+    ) -> Result<(), SchedulerError> {
+        self.record_write(
+            &target.name,
+            owners::hand_over(&self.connection()?.api, target, request).await,
+        )
+    }
+
+    async fn end_hand_over(&self, node: &str) -> Result<(), SchedulerError> {
+        self.record_write(node, owners::end_hand_over(&self.connection()?.api, node).await)
+    }
+
+    async fn report_replacement(&self, node: &str, why: &str) -> Result<(), SchedulerError> {
+        let why = Some(why).filter(|why| !why.is_empty());
+        self.record_write(
+            node,
+            health::update_condition(&self.connection()?.api, node, health::NEEDS_REPLACEMENT, why)
+                .await,
+        )
+    }
+
+    async fn record_event(
+        &self,
+        node: &SchedulerNode,
+        event: &NodeEvent,
+    ) -> Result<(), SchedulerError> {
+        self.record(events::create_for_node(&self.connection()?.api, node, event).await)
     }
 
     async fn evict(&self, node: &str, eviction: Eviction) -> Result<(), SchedulerError> {
         self.record(evict::evict(&self.connection()?.api, &self.returns, node, eviction).await)
+    }
+
+    async fn pause_gpu_clients(&self, node: &str, tag: Option<&str>) -> Result<(), SchedulerError> {
+        self.record_write(node, gpu_clients::pause(&self.connection()?.api, node, tag).await)
+    }
+
+    async fn restart_device_plugin(&self, pod: &Work) -> Result<(), SchedulerError> {
+        self.record(gpu_clients::restart(&self.connection()?.api, pod).await)
     }
 
     fn ends_single_jobs(&self) -> bool {
@@ -240,8 +304,12 @@ impl Scheduler for Kubernetes {
         self.record_write(node, delete_node(&self.connection()?.api, node).await)
     }
 
-    async fn report_health(&self, node: &str, why: &str) -> Result<(), SchedulerError> {
-        self.record(health::update_condition(&self.connection()?.api, node, why).await)
+    async fn report_health(&self, node: &str, why: Option<&str>) -> Result<(), SchedulerError> {
+        let own = if why == Some("") { health::HEALTHY } else { health::UNHEALTHY };
+        self.record_write(
+            node,
+            health::update_condition(&self.connection()?.api, node, own, why).await,
+        )
     }
 
     async fn finished_work(&self, after_ms: u64) -> Result<Vec<FinishedWork>, SchedulerError> {

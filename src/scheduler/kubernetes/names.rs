@@ -6,6 +6,14 @@ use navarch_proto::fleet;
 /// operators.
 pub(super) const TAINT: &str = "navarch.dev/cordoned";
 
+/// The annotation that holds the reason for Navarch's taint.
+pub(super) const REASON: &str = "navarch.dev/reason";
+
+/// The annotations that keep autoscalers from removing a node if they are `true`. Sources: the
+/// cluster-autoscaler FAQ; "Disruption", Karpenter documentation.
+pub(super) const OPT_OUTS: [&str; 2] =
+    ["cluster-autoscaler.kubernetes.io/scale-down-disabled", "karpenter.sh/do-not-disrupt"];
+
 /// The resource names of whole GPUs. Sources: "Schedule GPUs", Kubernetes documentation; the README
 /// of Intel's GPU plugin.
 pub(super) const GPUS: [&str; 4] =

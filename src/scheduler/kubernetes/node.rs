@@ -6,14 +6,17 @@ use serde::Deserialize;
 
 use super::{
     devices::{DEVICES_OF, Devices},
-    names::{GPUS, TAINT},
+    gpu_clients,
+    health::{HEALTHY, NEEDS_REPLACEMENT, OwnCondition, UNHEALTHY},
+    names::{GPUS, OPT_OUTS, TAINT},
+    owners,
     pod::{is_extended, milliseconds},
     quantity, topology,
 };
-use crate::{Resources, SchedulerNode, shape::label_values, waiting::raise};
+use crate::{
+    NodeConditions, Ownership, Resources, SchedulerNode, shape::label_values, waiting::raise,
+};
 
-/// The annotation that holds the reason for Navarch's taint.
-pub(super) const REASON: &str = "navarch.dev/reason";
 /// The label that holds the instance ID, for clusters whose nodes have no provider ID.
 const INSTANCE: &str = "navarch.dev/instance";
 const HOST: &str = "kubernetes.io/hostname";
@@ -41,6 +44,8 @@ const NOT_READY_TAINTS: [&str; 7] = [
     "-taint.cluster-autoscaler.kubernetes.io/",
     "readiness.k8s.io/",
 ];
+/// The prefix of taints that keep Pods off a working node. Source: the cluster-autoscaler FAQ.
+const STATUS_TAINT: &str = "status-taint.cluster-autoscaler.kubernetes.io/";
 const UNSCHEDULABLE: &str = "node.kubernetes.io/unschedulable";
 
 /// The fields of a Kubernetes Node that Navarch reads.
@@ -58,6 +63,12 @@ struct Metadata {
     name: String,
     #[serde(default, rename = "creationTimestamp")]
     created: Option<String>,
+    #[serde(default, rename = "deletionTimestamp")]
+    deleted: Option<String>,
+    #[serde(default)]
+    uid: String,
+    #[serde(default)]
+    finalizers: Vec<String>,
     #[serde(default)]
     labels: BTreeMap<String, String>,
     #[serde(default)]
@@ -73,6 +84,10 @@ struct Annotations {
     reason: Option<String>,
     #[serde(rename = "navarch.dev/topology-labels")]
     own_labels: String,
+    #[serde(rename = "navarch.dev/protection")]
+    own_opt_outs: Option<String>,
+    #[serde(rename = "navarch.dev/handed-over")]
+    handed_over: Option<String>,
     /// The annotation in which operators record a cordon reason, because `kubectl cordon` takes
     /// none.
     #[serde(rename = "kubernetes.io/description")]
@@ -87,11 +102,9 @@ struct Annotations {
 
 impl Annotations {
     fn protection(&self) -> Option<String> {
-        let annotations = [
-            ("cluster-autoscaler.kubernetes.io/scale-down-disabled", &self.scale_down_disabled),
-            ("karpenter.sh/do-not-disrupt", &self.do_not_disrupt),
-        ];
-        let (name, _) = annotations.into_iter().find(|(_, value)| *value == "true")?;
+        let own = self.own_opt_outs.as_deref().unwrap_or_default();
+        let mut all = OPT_OUTS.into_iter().zip([&self.scale_down_disabled, &self.do_not_disrupt]);
+        let (name, _) = all.find(|(name, value)| *value == "true" && !own.contains(*name))?;
         Some(format!("it has the annotation {name}"))
     }
 }
@@ -127,6 +140,8 @@ struct Status {
     conditions: Vec<Condition>,
     #[serde(deserialize_with = "quantity::resources")]
     allocatable: Resources,
+    #[serde(deserialize_with = "quantity::resources")]
+    capacity: Resources,
 }
 
 #[derive(Default, Deserialize)]
@@ -169,8 +184,11 @@ impl Node {
     /// Converts the Node to a scheduler node. Its work is added later from the Pod list.
     /// `devices` is `None` if Navarch cannot read the cluster's resource slices.
     pub(super) fn describe(&self, devices: Option<&Devices<'_>>) -> SchedulerNode {
-        let Self { metadata: Metadata { name, created, labels, annotations }, spec, status } = self;
+        let Self { metadata: Metadata { name, created, labels, annotations, .. }, spec, status } =
+            self;
         let shape = self.shape(devices);
+        let gpu_clients = gpu_clients::of_node(labels, &status.capacity, &status.allocatable);
+        let is_counted = devices.is_some() || gpu_clients.withheld > 0;
         let has = |key: &str| spec.taints.iter().any(|taint| taint.key == key);
         let others =
             AUTOSCALER_TAINTS.iter().find(|(key, _)| has(key)).map(|(_, why)| (*why).to_owned());
@@ -192,19 +210,62 @@ impl Node {
             is_dynamic: true,
             was_never_cordoned: !has(TAINT) && annotations.reason.is_none(),
             protection: annotations.protection(),
+            ownership: self.ownership(),
+            maintenance: self.maintenance(),
             cordoned_by_us: has(TAINT).then(|| annotations.reason.clone().unwrap_or_default()),
             cordoned_by_others: others.or(manual),
             not_ready: status.not_ready().or_else(|| {
                 let taint = spec.taints.iter().find(|taint| taint.marks_not_ready())?;
                 Some(format!("it has the taint {}", taint.key))
             }),
-            gpus: whole_gpus(&shape.resources).filter(|gpus| *gpus > 0 || devices.is_some()),
+            gpus: whole_gpus(&shape.resources).filter(|gpus| *gpus > 0 || is_counted),
+            gpu_clients,
             joined_ms: created.as_deref().and_then(milliseconds),
             shape: Some(shape),
             name: name.clone(),
             labels: labels.clone(),
             own_labels: topology::own_keys(&annotations.own_labels),
             ..SchedulerNode::default()
+        }
+    }
+
+    fn maintenance(&self) -> Option<String> {
+        if self.metadata.deleted.is_some() {
+            return Some("the Node is being deleted".to_owned());
+        }
+        let taint = self
+            .spec
+            .taints
+            .iter()
+            .find(|one| one.key.starts_with(STATUS_TAINT) && one.marks_not_ready())?;
+        Some(format!("the node has the taint {}", taint.key))
+    }
+
+    fn ownership(&self) -> Ownership {
+        let Self { metadata, spec, status } = self;
+        let Metadata { labels, annotations, .. } = metadata;
+        let find = |kind: &str, value: &str| {
+            status.conditions.iter().find(|one| one.r#type == kind && one.status == value)
+        };
+        let message = |own: OwnCondition| find(own.kind, own.status).map(|one| one.message.clone());
+        let is_removal = |taint: &Taint| AUTOSCALER_TAINTS.iter().any(|(key, _)| taint.key == *key);
+        let key = annotations.handed_over.as_deref().and_then(|text| text.split(' ').next());
+        Ownership {
+            uid: metadata.uid.clone(),
+            provider_id: spec.provider_id.clone(),
+            is_being_removed: metadata.deleted.is_some() || spec.taints.iter().any(is_removal),
+            is_deleted: metadata.deleted.is_some(),
+            driver_upgrade: owners::driver_upgrade(labels, spec.unschedulable),
+            is_protected_by_us: Some(annotations.own_opt_outs.is_some()),
+            hand_over_key: key.map(str::to_owned),
+            failure: owners::failure(labels),
+            // Source: `RepairPolicies` of aws/karpenter-provider-aws.
+            is_condemned_by_others: find("AcceleratedHardwareReady", "False").is_some()
+                && metadata.finalizers.iter().any(|one| one == owners::KARPENTER_FINALIZER),
+            conditions: Some(NodeConditions {
+                unhealthy: message(UNHEALTHY).or_else(|| message(HEALTHY)),
+                needs_replacement: message(NEEDS_REPLACEMENT).unwrap_or_default(),
+            }),
         }
     }
 
@@ -319,6 +380,9 @@ mod tests {
             };
             assert_eq!(protection("true"), Some(format!("it has the annotation {name}")));
             assert_eq!(protection("false"), None);
+            let ours = json!({ name: "true", "navarch.dev/protection": name });
+            let node = describe(json!({ "metadata": { "name": "a", "annotations": ours } }));
+            assert_eq!((node.protection, node.ownership.is_protected_by_us), (None, Some(true)));
         }
     }
 

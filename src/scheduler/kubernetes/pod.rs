@@ -43,6 +43,7 @@ pub(super) struct Metadata {
     owner_references: Vec<Owner>,
     pub annotations: Annotations,
     pub labels: GangKeys,
+    pub creation_timestamp: Option<String>,
     deletion_timestamp: Option<String>,
 }
 
@@ -126,6 +127,7 @@ pub(super) struct Term {
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Container {
+    name: String,
     resources: Requirements,
     restart_policy: String,
 }
@@ -255,6 +257,15 @@ impl Pod {
         let started_ms = self.status.start_time.as_deref().and_then(milliseconds);
         let age_ms = started_ms.map_or(0, |at| now_ms.saturating_sub(at));
         text.parse::<SignedDuration>().is_ok_and(|time| i128::from(age_ms) < time.as_millis())
+    }
+
+    pub(super) fn container_names(&self) -> impl Iterator<Item = &str> {
+        self.spec.containers.iter().map(|one| one.name.as_str())
+    }
+
+    /// Returns whether the kubelet has yet to assign devices to the Pod.
+    pub(super) fn awaits_admission(&self) -> bool {
+        self.status.phase == "Pending" && self.status.start_time.is_none() && self.has_devices()
     }
 
     /// Returns whether the Pod was deleted or evicted. Its containers may still be running.

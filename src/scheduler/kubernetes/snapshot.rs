@@ -5,7 +5,7 @@ use std::{
     sync::Arc,
 };
 
-use super::{devices::Devices, node::Node, pod::Pod, waiting};
+use super::{devices::Devices, gpu_clients, node::Node, pod::Pod, waiting};
 use crate::{
     SchedulerNode, Snapshot, WaitingWork, Work,
     waiting::{add, subtract},
@@ -41,6 +41,11 @@ pub(super) fn build(
             add_pod(&mut nodes[*index], pod, now_ms);
         }
     }
+    // Without the GPU Operator's label, only other nodes show that a plugin may be kept out.
+    let mut plugins = nodes.iter().filter_map(|node| node.gpu_clients.plugin.as_ref());
+    if plugins.any(|plugin| !plugin.tolerates_cordon) {
+        nodes.iter_mut().for_each(|node| node.gpu_clients.expects_plugin = true);
+    }
     let work = |(work, (count, reason))| WaitingWork { count, reason, ..work };
     Snapshot { nodes, waiting: pending.into_iter().map(work).collect(), warning: None }
 }
@@ -51,6 +56,7 @@ fn add_pod(node: &mut SchedulerNode, pod: &Pod, now_ms: u64) {
     if !node.is_responding && pod.is_overdue(now_ms) {
         return;
     }
+    gpu_clients::add_pod(&mut node.gpu_clients, pod, now_ms);
     let is_held = node.cordoned_by_us.is_some() || node.cordoned_by_others.is_some();
     match (pod.work(is_held, now_ms), &mut node.shape) {
         (Some(work), _) => {

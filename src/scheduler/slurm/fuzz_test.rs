@@ -25,7 +25,8 @@ fn fuzz_slurm_node_and_job_parsing_never_panics() {
         "node_count":{"set":true,"infinite":false,"number":2},"end_time":18446744073709551615,"time_limit":1}"#;
     let target = Target::text("slurm-answer", &WORDS).seed(node).seed(job).seed("n[1-2,5]r[01-03]");
     target.check(|text| {
-        let _ = serde_json::from_slice::<Node>(text).map(Node::describe);
+        let _ =
+            serde_json::from_slice::<Node>(text).map(|node| node.describe(&["NHC:".to_owned()]));
         if let Ok(job) = serde_json::from_slice::<Job>(text) {
             let work = job.waits(&HashMap::from([(17, u32::MAX)]), true);
             assert!(work.count > 0 && work.nodes > 0);

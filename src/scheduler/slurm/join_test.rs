@@ -44,7 +44,7 @@ fn drained(reason: &str) -> Node {
 #[track_caller]
 fn assert_is_joining(reason: &str) {
     assert!(drained(reason).is_ours(), "{reason}");
-    let node = drained(reason).describe();
+    let node = drained(reason).describe(&[]);
     let cordons = (node.cordoned_by_us.as_deref(), node.cordoned_by_others.as_deref());
     assert_eq!(cordons, (Some("joining"), None), "{reason}");
 }
@@ -101,6 +101,6 @@ fn administrators_reason_that_mentions_navarch_is_not_navarchs() {
         "ask navarch: joining",
     ] {
         assert!(!drained(reason).is_ours(), "{reason}");
-        assert_eq!(drained(reason).describe().cordoned_by_others.as_deref(), Some(reason));
+        assert_eq!(drained(reason).describe(&[]).cordoned_by_others.as_deref(), Some(reason));
     }
 }

@@ -22,7 +22,8 @@ mod credential;
 mod finished;
 #[cfg(test)]
 mod fuzz_test;
-mod host_list;
+#[doc(hidden)]
+pub mod host_list;
 mod job;
 #[cfg(test)]
 mod job_test;
@@ -70,6 +71,7 @@ pub struct Slurm {
     finished: Mutex<Finished>,
     clock: Clock,
     limits: LimitReader,
+    health_check_prefixes: Vec<String>,
 }
 
 impl Slurm {
@@ -81,6 +83,7 @@ impl Slurm {
     pub fn new(options: SlurmOptions) -> Result<Self, SchedulerError> {
         let clock = options.clock.clone();
         Ok(Self {
+            health_check_prefixes: options.health_check_prefixes.clone(),
             api: Api::new(options)?,
             waited: Mutex::default(),
             finished: Mutex::default(),
@@ -166,7 +169,8 @@ impl Scheduler for Slurm {
         let nodes: Vec<Node> = self.api.list("nodes").await?;
         let jobs: Vec<Job> = self.api.list("jobs").await?;
         let uses: Vec<_> = nodes.iter().map(|node| (node.is_busy(), node.used_gpus())).collect();
-        let nodes = nodes.into_iter().map(Node::describe).collect();
+        let nodes =
+            nodes.into_iter().map(|node| node.describe(&self.health_check_prefixes)).collect();
         let (limits, warning) = self.limits.read(&self.api, &self.clock, &jobs).await;
         let mut snapshot = Snapshot { nodes, waiting: Vec::new(), warning };
         self.finished().update(&jobs);
@@ -217,6 +221,18 @@ impl Scheduler for Slurm {
                 self.change(node, "RESUME", RELEASED).await
             }
             _ => Ok(()),
+        }
+    }
+
+    async fn take_over_cordon(&self, node: &str, reason: &str) -> Result<(), SchedulerError> {
+        match self.node(node).await? {
+            Some(current) if current.liftable(&self.health_check_prefixes).is_some() => {
+                self.change(node, "DRAIN", &format!("{OWN_REASON}{reason}")).await
+            }
+            _ => Err(SchedulerError::Failed(
+                "the node's drain has changed since the last poll, and was left as it is"
+                    .to_owned(),
+            )),
         }
     }
 

@@ -8,7 +8,7 @@ use super::{
     resources::{GPU, generic},
 };
 use crate::{
-    OWN_REASON, SchedulerNode,
+    LiftableCordon, OWN_REASON, SchedulerNode,
     shape::label_values,
     waiting::{CPU, MEMORY},
 };
@@ -23,14 +23,9 @@ const JOINING: &str = "joining";
 /// The reasons that Slurm's daemons set by themselves, without the details that some have in
 /// parentheses. Source: `node_mgr.c`, `ping_nodes.c`, `agent.c`, `job_mgr.c`, `proc_req.c` and
 /// `power_save.c` of slurmctld, and the callers of `stepd_drain_node`, in Slurm 26.11.
-const AUTOMATIC_REASONS: [&str; 20] = [
-    "Not responding",
-    "Node unexpectedly rebooted",
+const AUTOMATIC_REASONS: [&str; 15] = [
     "ResumeTimeout reached",
     "NO NETWORK ADDRESS FOUND",
-    "Prolog error",
-    "Epilog error",
-    "Prolog/Epilog failure",
     "Job env setup error",
     "Kill task failed",
     "batch job complete failure",
@@ -46,6 +41,14 @@ const AUTOMATIC_REASONS: [&str; 20] = [
     "Could not unpack gres data",
 ];
 
+/// The automatic reasons for a machine that was away, from the same source.
+const OUTAGE_REASONS: [&str; 2] = ["Not responding", "Node unexpectedly rebooted"];
+/// The automatic reasons for a failure of the site's scripts, from the same source.
+const SCRIPT_REASONS: [&str; 3] = ["Prolog error", "Epilog error", "Prolog/Epilog failure"];
+/// The states of a reboot or shutdown that was requested in Slurm, which may keep an older reason.
+const REQUESTED_STATES: [&str; 4] =
+    ["REBOOT_REQUESTED", "REBOOT_ISSUED", "POWER_DOWN", "POWERING_DOWN"];
+
 /// The drain reasons that Slurm sets, after a resource name such as `gres/gpu`, when a node
 /// registers with invalid generic resources. Source: `src/interfaces/gres.c` in Slurm 26.11.
 const GRES_REASONS: [&str; 5] = [
@@ -57,10 +60,21 @@ const GRES_REASONS: [&str; 5] = [
 ];
 
 fn is_automatic_reason(reason: &str) -> bool {
-    let reason = reason.split_once(" (").map_or(reason, |(reason, _)| reason);
+    let reason = match reason.split_once(" (") {
+        // Slurm's details are IDs and counts. Other text may be an administrator's.
+        Some((reason, details)) if details.ends_with(')') && details.contains(['=', '<', '>']) => {
+            reason
+        }
+        Some((reason, _)) if reason.starts_with("gres/") => reason,
+        _ => reason,
+    };
     match reason.strip_prefix("gres/").and_then(|gres| gres.split_once(' ')) {
         Some((_, problem)) => GRES_REASONS.contains(&problem),
-        None => AUTOMATIC_REASONS.contains(&reason),
+        None => AUTOMATIC_REASONS
+            .iter()
+            .chain(&OUTAGE_REASONS)
+            .chain(&SCRIPT_REASONS)
+            .any(|one| *one == reason),
     }
 }
 
@@ -84,6 +98,8 @@ pub(super) struct Node {
     state: Vec<String>,
     #[serde(default)]
     pub(super) reason: String,
+    #[serde(default)]
+    reason_changed_at: Number,
     #[serde(default)]
     instance_id: String,
     #[serde(default)]
@@ -136,15 +152,41 @@ impl Node {
         }
     }
 
-    /// Returns whether Slurm alone took the node out of service. Slurm appends its reasons to an
+    fn has_prefix(&self, prefixes: &[String]) -> bool {
+        !self.is_ours()
+            && prefixes.iter().any(|one| !one.is_empty() && self.reason.starts_with(one))
+    }
+
+    /// Describes the node's drain if it is automatic, and nothing else keeps jobs away.
+    pub(super) fn liftable(&self, prefixes: &[String]) -> Option<LiftableCordon> {
+        let is_available =
+            !self.is(&["NOT_RESPONDING", "INVALID_REG"]) && !self.is(&REQUESTED_STATES);
+        (is_available && self.is_held_automatically(prefixes)).then(|| {
+            let is_hidden = self.reason == RELEASED;
+            let is_outage = OUTAGE_REASONS.iter().any(|one| self.reason.ends_with(one))
+                || (is_hidden && !self.is(&["DRAIN"]));
+            let since = self.reason_changed_at.0.filter(|at| *at > 0 && !is_outage);
+            LiftableCordon {
+                is_from_check: self.has_prefix(prefixes)
+                    || SCRIPT_REASONS.iter().any(|one| self.reason.contains(one))
+                    || (is_hidden && !is_outage),
+                since_ms: since.map(|at| at.saturating_mul(1_000)),
+            }
+        })
+    }
+
+    /// Returns whether Slurm or a health check drained the node. Slurm appends its reasons to an
     /// administrator's reason (`set_node_reason` in `node_mgr.c`), so every part of the text must
     /// be one of Slurm's automatic reasons.
-    fn is_held_automatically(&self) -> bool {
+    fn is_held_automatically(&self, prefixes: &[String]) -> bool {
         let parts = self.reason.split(" : ").flat_map(|part| part.split(", "));
         let mut reasons = parts.filter(|part| !["", RELEASED].contains(part)).peekable();
         self.is_held()
             && match reasons.peek() {
-                Some(_) => reasons.all(is_automatic_reason),
+                Some(_) => self.has_prefix(prefixes) || reasons.all(is_automatic_reason),
+                // Slurm keeps an old reason when it drains a node by itself (`_drain_node` in
+                // `node_mgr.c`), whereas `scontrol` requires a new one.
+                None if self.reason == RELEASED && !self.is(&REQUESTED_STATES) => true,
                 None => self.is(&["NOT_RESPONDING", "INVALID_REG"]),
             }
     }
@@ -169,12 +211,13 @@ impl Node {
     }
 
     /// Returns why Slurm itself does not use the node, if it does not.
-    fn not_ready(&self) -> Option<String> {
+    fn not_ready(&self, prefixes: &[String]) -> Option<String> {
         let flags = self.state.join("+");
         match self.reason.as_str() {
-            reason if self.is_held_automatically() && !["", RELEASED].contains(&reason) => {
-                Some(format!("{reason} ({flags})"))
+            "" | RELEASED if self.is_held_automatically(prefixes) => {
+                Some(format!("its state is {flags}"))
             }
+            reason if self.is_held_automatically(prefixes) => Some(format!("{reason} ({flags})")),
             _ => {
                 self.is(&["NOT_RESPONDING", "INVALID_REG"]).then(|| format!("its state is {flags}"))
             }
@@ -191,7 +234,7 @@ impl Node {
     }
 
     /// Converts the node to a scheduler node. Its work is added later from the job list.
-    pub(super) fn describe(self) -> SchedulerNode {
+    pub(super) fn describe(self, prefixes: &[String]) -> SchedulerNode {
         let is_there = !self.is(&["FUTURE", "POWERED_DOWN", "POWERING_UP", "UNKNOWN"]);
         let (mut cordoned_by_us, mut cordoned_by_others) = (None, None);
         match self.own_reason() {
@@ -204,7 +247,8 @@ impl Node {
         }
         let labels = self.features.iter().map(|name| (name.clone(), String::new())).collect();
         SchedulerNode {
-            not_ready: self.not_ready(),
+            not_ready: self.not_ready(prefixes),
+            liftable: self.liftable(prefixes),
             gpus: generic(&self.gres).get(GPU).and_then(|gpus| u32::try_from(*gpus).ok()),
             joined_ms: self
                 .slurmd_start_time
@@ -219,7 +263,7 @@ impl Node {
             is_dynamic: self.is_dynamic(),
             cordoned_by_us,
             cordoned_by_others,
-            is_cordoned_automatically: self.is_held_automatically(),
+            is_cordoned_automatically: self.is_held_automatically(prefixes),
             maintenance: self.is(&["MAINTENANCE"]).then(|| "a maintenance reservation".to_owned()),
             // Slurm does not show whether a node was ever cordoned, because resuming a node may
             // clear its drain reason.
@@ -246,7 +290,7 @@ mod tests {
 
     fn describe(state: &[&str], reason: &str) -> SchedulerNode {
         let node = json!({ "name": "n1", "state": state, "reason": reason, "instance_id": "i-1" });
-        serde_json::from_value::<Node>(node).unwrap().describe()
+        serde_json::from_value::<Node>(node).unwrap().describe(&["NHC:".to_owned()])
     }
 
     #[test]
@@ -280,10 +324,19 @@ mod tests {
             ("gres/gpu is being replaced", false),
             ("navarch: XID 79 : Not responding", false),
             ("Reboot ASAP", false),
-            (RELEASED, false),
+            ("Epilog error (keep for the vendor)", false),
+            ("NHC: check_gpus, 7 of 8 : Not responding", true),
+            ("keep, NHC: check_gpus", false),
+            ("NHC is being rewritten", false),
+            ("", false),
+            (RELEASED, true),
         ] {
             let node = describe(&["IDLE", "DRAIN"], reason);
             assert_eq!(node.is_cordoned_automatically, is_automatic, "{reason}");
+            assert_eq!(node.liftable.is_some(), is_automatic, "{reason}");
+        }
+        for state in ["NOT_RESPONDING", "INVALID_REG", "REBOOT_REQUESTED"] {
+            assert_eq!(describe(&["DRAIN", state], "NHC: disk").liftable, None, "{state}");
         }
         assert!(describe(&["DOWN", "NOT_RESPONDING"], RELEASED).is_cordoned_automatically);
         assert!(!describe(&["IDLE"], "Not responding").is_cordoned_automatically);

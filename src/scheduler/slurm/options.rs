@@ -14,6 +14,8 @@ pub struct SlurmOptions {
     pub user: String,
     /// The credential that authenticates the user.
     pub credential: SlurmCredential,
+    /// The prefixes of the drain reasons that health checks set.
+    pub health_check_prefixes: Vec<String>,
     /// The timeout for one API request.
     pub timeout: Duration,
     /// The clock for timeouts and token lifetimes.

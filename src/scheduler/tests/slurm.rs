@@ -68,6 +68,7 @@ impl Cluster {
             url: fs::read_to_string(self.folder.path().join("url")).unwrap().trim().to_owned(),
             user: "root".to_owned(),
             credential: SlurmCredential::KeyFile(key),
+            health_check_prefixes: vec!["NHC:".to_owned()],
             timeout: Duration::from_secs(20),
             clock: Clock::system(),
             environment: Arc::new(|_| None),

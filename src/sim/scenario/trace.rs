@@ -55,6 +55,27 @@ pub(crate) struct Trace {
     /// The symptom of every fault in the trace, including faults that began while their machine was
     /// already down.
     symptoms: Vec<Symptom>,
+    changes: Vec<FaultChange>,
+}
+
+/// The start or the end of a fault in a trace.
+#[derive(Debug)]
+pub struct FaultChange {
+    /// Milliseconds since the trace started.
+    pub at_ms: u64,
+    /// The machine's index.
+    pub machine: usize,
+    /// The trace's description of the fault.
+    pub description: String,
+    /// Whether the fault starts.
+    pub is_start: bool,
+}
+
+impl FaultChange {
+    /// Reads the changes in a trace file, earliest first. An error is a message that names the file.
+    pub fn load(path: &Path) -> Result<Vec<Self>, String> {
+        Trace::load(path).map(|trace| trace.changes)
+    }
 }
 
 /// A period in which a machine has at least one fault. Times are milliseconds since the trace
@@ -124,11 +145,15 @@ impl Trace {
         let mut machines = BTreeMap::new();
         let mut open: BTreeMap<_, VecDeque<usize>> = BTreeMap::new();
         let mut faults: Vec<Outage> = Vec::new();
+        let mut changes = Vec::new();
         for (seconds, number, event) in timed {
             let next = machines.len();
             let machine = *machines.entry(&event.node_id).or_insert(next);
             let open = open.entry((machine, &event.fault_type)).or_default();
-            if matches!(event.event_type, EventType::FaultStart) {
+            let is_start = matches!(event.event_type, EventType::FaultStart);
+            let description = event.fault_type.desc.clone();
+            changes.push(FaultChange { at_ms: seconds * 1_000, machine, description, is_start });
+            if is_start {
                 open.push_back(faults.len());
                 let symptom = event.fault_type.symptom();
                 faults.push(Outage { machine, from_ms: seconds * 1_000, until_ms: None, symptom });
@@ -141,7 +166,7 @@ impl Trace {
             return Err("the trace has no faults; add a fault_start event".to_owned());
         }
         let symptoms = faults.iter().map(|fault| fault.symptom).collect();
-        Ok(Self { machines: machines.len(), outages: merge(faults), symptoms })
+        Ok(Self { machines: machines.len(), outages: merge(faults), symptoms, changes })
     }
 }
 

@@ -24,6 +24,7 @@ use navarch_scaling::metrics_source::Sources;
 use navarch_store::{
     Author, Committed, FleetMachine, LeadershipState, ProposeError, View,
     leader::{Controller, LeaderSession},
+    liveness::Liveness,
 };
 
 use super::{
@@ -193,6 +194,10 @@ impl ControlPlane {
 
     pub(crate) fn api(&self) -> &LocalApi {
         &self.replica.api
+    }
+
+    pub(crate) fn liveness(&self) -> &Liveness {
+        &self.parts.liveness
     }
 
     pub(crate) fn view(&self) -> View {

@@ -11,7 +11,10 @@ use navarch_fleet::{
 };
 use navarch_proto::fleet::Witness;
 
-use super::world::World;
+use super::{
+    setup::{Mode, Owner},
+    world::{Act, Machine, World},
+};
 
 /// Each outcome of the safety checks, with the causes of node operations (such as a fault or a
 /// scale-down) that it applies to, as in docs/repairs.md.
@@ -49,6 +52,44 @@ const TABLE: &[(Decision, &[Cause])] = &[
     (Decision::Exempt(GateRule::Breaker), &[Interruption, Operator, ScaleDown]),
 ];
 
+/// Returns whether a machine is in a situation now.
+type Situation = fn(&Machine, &World) -> bool;
+
+/// The situations that feature level 3 adds.
+const SITUATIONS: [(&str, Situation); 10] = [
+    ("fault during a pause of the fleet", |one, world| is_faulty(one) && world.is_fleet_paused()),
+    ("external fault in observe mode", |one, world| is_faulty_in(Mode::Observe, one, world)),
+    ("external fault in cordon mode", |one, world| is_faulty_in(Mode::Cordon, one, world)),
+    ("external repair", |one, world| {
+        let mut acts = world.disruptions.iter().filter(|done| done.machine.number == one.number);
+        one.is_external() && acts.any(|done| matches!(done.act, Act::Repair(_)))
+    }),
+    ("return to observe mode", |one, world| {
+        one.custody.last_write.is_some() && is_faulty_in(Mode::Observe, one, world)
+    }),
+    ("hand-over to an operator", |one, _| is_handed_to(Owner::Manual, one)),
+    ("hand-over to Karpenter", |one, _| is_handed_to(Owner::Karpenter, one)),
+    ("hand-over by a label", |one, _| is_handed_to(Owner::Label, one)),
+    ("removal by an autoscaler", |one, _| {
+        one.custody.removal_at.is_some() && one.custody.key.is_none()
+    }),
+    ("launch by an autoscaler", |one, world| {
+        one.is_external() && one.launched_at > world.machines[0].up_at
+    }),
+];
+
+fn is_faulty(machine: &Machine) -> bool {
+    machine.terminated_at.is_none() && !machine.faults.is_empty()
+}
+
+fn is_faulty_in(mode: Mode, machine: &Machine, world: &World) -> bool {
+    machine.is_external() && is_faulty(machine) && world.setup.mode(machine.pool) == mode
+}
+
+fn is_handed_to(owner: Owner, machine: &Machine) -> bool {
+    machine.custody.owner == Some(owner) && machine.is_with_owner()
+}
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum Decision {
     Denied(GateRule),
@@ -59,13 +100,20 @@ enum Decision {
 
 /// How many simulation runs reached each combination of safety check outcome and operation cause.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Coverage(BTreeMap<(Decision, Cause), u64>);
+pub struct Coverage {
+    decisions: BTreeMap<(Decision, Cause), u64>,
+    /// Empty below feature level 3.
+    situations: BTreeMap<&'static str, u64>,
+}
 
 impl Coverage {
     /// Adds the coverage counts of other simulation runs.
     pub fn add(&mut self, other: &Self) {
-        for (cell, runs) in &other.0 {
-            *self.0.entry(*cell).or_default() += runs;
+        for (cell, runs) in &other.decisions {
+            *self.decisions.entry(*cell).or_default() += runs;
+        }
+        for (name, runs) in &other.situations {
+            *self.situations.entry(*name).or_default() += runs;
         }
     }
 
@@ -74,22 +122,27 @@ impl Coverage {
         let cells = TABLE
             .iter()
             .flat_map(|(decision, causes)| causes.iter().map(move |cause| (*decision, *cause)));
-        cells.map(|cell @ (decision, cause)| {
+        let decisions = cells.map(|cell @ (decision, cause)| {
             let name = match decision {
                 Decision::Denied(rule) => format!("{cause} denied by {rule}"),
                 Decision::Allowed => format!("{cause} allowed"),
                 Decision::Exempt(rule) => format!("{cause} allowed despite {rule}"),
             };
-            (name, self.0.get(&cell).copied().unwrap_or(0))
-        })
+            (name, self.decisions.get(&cell).copied().unwrap_or(0))
+        });
+        decisions.chain(self.situations.iter().map(|(name, runs)| ((*name).to_owned(), *runs)))
     }
 
     /// Records what the safety checks decide about the node operations that are now in progress.
     pub(crate) fn observe(&mut self, world: &World, fleet: &FleetState) {
+        for (name, applies) in SITUATIONS.into_iter().filter(|_| fleet.level() >= 3) {
+            let is_reached = world.machines.iter().any(|one| applies(one, world));
+            *self.situations.entry(name).or_default() |= u64::from(is_reached);
+        }
         let now = LogTime::from_ms(world.now);
         let mut gate = fleet.gate(now);
         for (node, operation) in fleet.operations() {
-            let mut mark = |decision| self.0.insert((decision, operation.cause), 1);
+            let mut mark = |decision| self.decisions.insert((decision, operation.cause), 1);
             let step = operation.step().filter(|step| !step.is_passive());
             if let Some(step) = step.filter(|_| operation.started_at.is_none()) {
                 if let Err(denial) = gate.check(node, step, witness(node, world)) {
@@ -97,9 +150,8 @@ impl Coverage {
                 }
             } else if step.is_some() && operation.started_at >= Some(now) {
                 mark(Decision::Allowed);
-                let pool = node.pool.as_ref().and_then(|pool| fleet.pool(pool.as_str()));
                 for (rule, applies) in [
-                    (GateRule::Pause, pool.is_some_and(|pool| pool.paused)),
+                    (GateRule::Pause, fleet.pause_of_node(node).is_some()),
                     (GateRule::Maintenance, node.maintenance_since().is_some()),
                     (GateRule::Breaker, fleet.stopped_by(node, now).is_some()),
                 ] {

@@ -30,7 +30,10 @@ impl World {
     pub(crate) fn inject(&mut self, fault: &Fault, target: usize) -> Option<usize> {
         let now = self.now;
         match *fault {
-            Fault::Orphan { has_agent } => return Some(self.launch_orphan(target, has_agent)),
+            Fault::Orphan { has_agent } => return self.launch_orphan(target, has_agent),
+            Fault::OwnerScales { by, announces } => {
+                self.scale_by_owner(self.external_pool(target)?, by, announces);
+            }
             Fault::BadLaunches { defect, count } => {
                 self.cloud.defects = vec![defect; count.min(100) as usize];
             }
@@ -100,8 +103,11 @@ impl World {
         Some(number)
     }
 
-    fn launch_orphan(&mut self, target: usize, has_agent: bool) -> usize {
+    fn launch_orphan(&mut self, target: usize, has_agent: bool) -> Option<usize> {
         let pool = target % self.pools.len();
+        if self.setup.pools[pool].external.is_some() {
+            return None;
+        }
         let labels = BTreeMap::from([
             (labels::CLUSTER.to_owned(), CLUSTER.to_owned()),
             (labels::POOL.to_owned(), pool_name(pool)),
@@ -114,7 +120,7 @@ impl World {
         if !has_agent {
             machine.agent_dead_until = NEVER;
         }
-        number
+        Some(number)
     }
 }
 

@@ -9,7 +9,7 @@ use super::{
         Action, CloudError, Command, Defect, Event, Fault, Maintenance, NoticeKind, PlannedWork,
         Remedy, RolloutOrder, Scenario,
     },
-    setup::{Autoscaling, PoolSetup, Preflight, Setup, Site, Workloads},
+    setup::{Autoscaling, External, Mode, Owner, PoolSetup, Preflight, Setup, Site, Workloads},
 };
 
 const MINUTE: u32 = 60;
@@ -26,6 +26,9 @@ const SITE_EVERY: u64 = 4;
 const RACKS_EVERY: u64 = 3;
 /// The share of random scenarios with unusual jobs and with commands that change deadlines.
 const JOB_EVENTS_PERCENT: usize = 70;
+/// The shares of random scenarios with external pools, and with a pause of the whole fleet.
+const EXTERNAL_PERCENT: usize = 40;
+const FLEET_PAUSE_PERCENT: usize = 25;
 
 const FAULTS: &[fn(&Dice) -> Fault] = &[
     xid,
@@ -141,8 +144,46 @@ impl Scenario {
             let more = (0..dice.between(1, 6)).map(|_| job_event(&dice, &events));
             events.extend(more.collect::<Vec<_>>());
         }
+        if level > 2 && !is_upgrade {
+            add_level_three(&dice, &mut setup, &mut events);
+        }
         events.sort_by_key(|event| event.at);
         Self { seed, level: if is_upgrade { 1 } else { level }, duration, setup, events }
+    }
+}
+
+/// Sometimes makes pools external, and sometimes pauses the fleet close to one of `events`.
+fn add_level_three(dice: &Dice, setup: &mut Setup, events: &mut Vec<Event>) {
+    let mut add = |action| {
+        let Event { at, target, .. } = events[dice.0.below(events.len())];
+        let at = at.max(WARM_UP) - 10 + dice.pick(&[0, 20, MINUTE, 6 * MINUTE, 25 * MINUTE]);
+        events.push(Event { at, target, action });
+    };
+    if dice.chance(EXTERNAL_PERCENT) && !setup.pools[0].has_queue() {
+        let (has_scheduler, pools) = (setup.workloads == Workloads::Scheduler, dice.pick(&[1, 2]));
+        let mode = || dice.pick(&[Mode::Observe, Mode::Cordon, Mode::Repair, Mode::Repair]);
+        for pool in setup.pools.iter_mut().take(pools) {
+            let owner = dice.pick(&[Owner::Manual, Owner::Karpenter, Owner::Label]);
+            let replace = if has_scheduler { owner } else { Owner::Manual };
+            let selects = has_scheduler && dice.chance(50);
+            pool.external = Some(External { mode: mode(), replace, selects });
+            (pool.autoscaling, pool.reserved, pool.has_cost_budget) = (None, false, false);
+            pool.repairs.retain(|repair| *repair != Remedy::RepairHost);
+        }
+        for _ in 0..dice.between(2, 6) {
+            let (by, announces) = (dice.pick(&[-20, -3, -1, -1, 1, 20]), dice.chance(50));
+            add(match dice.0.below(3) {
+                0 => Action::Fault(Fault::OwnerScales { by, announces }),
+                1 => Action::Command(Command::SetMode { mode: mode() }),
+                _ => Action::Fault(xid(dice)),
+            });
+        }
+    }
+    if dice.chance(FLEET_PAUSE_PERCENT) {
+        add(Action::Command(Command::PauseFleet {
+            lasts: dice.period(),
+            expires: dice.chance(50),
+        }));
     }
 }
 
@@ -202,6 +243,7 @@ fn pool(dice: &Dice, nodes: u32) -> PoolSetup {
             .then_some(dice.pick(&[Autoscaling::Reactive, Autoscaling::Scheduled])),
         at_once_percent: dice.pick(&[10, 20, 50, 100]),
         per_hour_percent: dice.pick(&[10, 50, 100, 100]),
+        external: None,
         has_cost_budget: dice.chance(10),
         drain_deadline: dice.chance(25).then_some(dice.pick(&[10 * MINUTE, 90 * MINUTE])),
     }

@@ -6,7 +6,7 @@
 //! |---|---|
 //! | `scenario`, `setup` | the input of a run, and its file format |
 //! | `generate` | generates a scenario from a seed |
-//! | `world/` | machines, their agents, the cloud and the workload system |
+//! | `world/` | machines, their agents, the cloud, the workload system and the owners of external pools |
 //! | `control_plane` | the state machine, the API's handlers and the controllers, without tasks or timers |
 //! | `agent_link` | delivers the agents' calls to the control plane |
 //! | `faults`, `operator` | perform a scenario's events |
@@ -22,6 +22,8 @@ mod agent_link;
 mod control_plane;
 mod coverage;
 mod error;
+#[cfg(test)]
+mod external_test;
 mod faults;
 mod generate;
 mod operator;

@@ -11,7 +11,7 @@ use super::{
     scenario::{Action, Command, Event, Fault, Scenario, flow},
     setup::pool_name,
     time::{MINUTE, NEVER, SECOND, START, after, elapsed},
-    world::SharedWorld,
+    world::{SharedWorld, World},
 };
 
 /// The simulation's time step while there is activity. It doubles after each step without activity.
@@ -57,11 +57,19 @@ impl Swarm {
     ///
     /// Fails if the control plane rejects the scenario's configuration or feature level.
     pub fn run(&self, scenario: &Scenario) -> Result<Outcome, SwarmError> {
+        Self::run_with(scenario, &|_| ())
+    }
+
+    /// Runs a scenario, and calls `tamper` before each check. That lets tests cause violations.
+    pub(super) fn run_with(
+        scenario: &Scenario,
+        tamper: &dyn Fn(&mut World),
+    ) -> Result<Outcome, SwarmError> {
         let mut run = Run::start(scenario)?;
         let (end, mut step) = (after(START, scenario.duration), SHORTEST_STEP);
         while run.plane.now() < end && run.outcome.violation.is_none() {
             let lines = run.outcome.log.len();
-            run.step()?;
+            run.step(tamper)?;
             let is_quiet = run.outcome.log.len() == lines;
             step = if is_quiet { LONGEST_STEP.min(step * 2) } else { SHORTEST_STEP };
             run.plane.advance_to(run.next_change().min(run.plane.now() + step));
@@ -70,7 +78,7 @@ impl Swarm {
             let (rises, events): (Vec<_>, _) =
                 scenario.events.iter().cloned().partition(raises_level);
             let level = rises.iter().fold(scenario.level, |level, _| level + 1);
-            return self.run(&Scenario { level, events, ..scenario.clone() });
+            return Self::run_with(&Scenario { level, events, ..scenario.clone() }, tamper);
         }
         Ok(Outcome { entries: run.plane.take_entries(), ..run.outcome })
     }
@@ -84,7 +92,8 @@ impl<'a> Run<'a> {
         plane.open_session()?;
         plane.raise_level(scenario.level)?;
         plane.apply(&scenario.setup)?;
-        for (index, pool) in scenario.setup.pools.iter().enumerate() {
+        let pools = scenario.setup.pools.iter().enumerate();
+        for (index, pool) in pools.filter(|(_, pool)| pool.external.is_none()) {
             let (pool, target) = (pool_name(index), pool.nodes);
             let scale = ScalePool { pool, target, ..ScalePool::default() };
             plane.require("set a pool's target", Kind::ScalePool(scale))?;
@@ -100,7 +109,7 @@ impl<'a> Run<'a> {
         })
     }
 
-    fn step(&mut self) -> Result<(), SwarmError> {
+    fn step(&mut self, tamper: &dyn Fn(&mut World)) -> Result<(), SwarmError> {
         let now = self.plane.now();
         self.world.lock().advance_to(now, &self.plane.fleet());
         while let Some(event) = self.events.first().filter(|event| after(START, event.at) <= now) {
@@ -113,8 +122,11 @@ impl<'a> Run<'a> {
         self.plane.reconcile();
         self.operator.watch_drains(&mut self.world.lock(), &mut self.plane);
         self.log_fleet_events();
-        self.outcome.coverage.observe(&self.world.lock(), &self.plane.fleet());
-        self.outcome.violation = self.oracle.check(&mut self.world.lock(), &self.plane.fleet());
+        let (mut world, fleet) = (self.world.lock(), self.plane.fleet());
+        world.read_manual_requests(&fleet);
+        tamper(&mut world);
+        self.outcome.coverage.observe(&world, &fleet);
+        self.outcome.violation = self.oracle.check(&mut world, &fleet, self.plane.liveness());
         Ok(())
     }
 

@@ -1,6 +1,9 @@
 use serde::{Deserialize, Serialize};
 
-use super::{error::SwarmError, setup::Setup};
+use super::{
+    error::SwarmError,
+    setup::{Mode, Setup},
+};
 
 /// The complete input of one simulation run. All durations are in seconds.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -118,6 +121,12 @@ pub(crate) enum Fault {
     WebhookOutage {
         lasts: u32,
     },
+    /// The autoscaler of an external pool adds machines, or removes some that are not protected.
+    OwnerScales {
+        by: i32,
+        /// Whether it marks a node a minute before the removal.
+        announces: bool,
+    },
     LeaderChange,
     /// A controller proposes to terminate a machine without a drain, as a bug in its planner would.
     WrongTermination,
@@ -159,6 +168,15 @@ pub(crate) enum Command {
     },
     Pause {
         lasts: u32,
+    },
+    PauseFleet {
+        lasts: u32,
+        /// Whether the pause has an expiry. Otherwise the operator resumes the fleet.
+        expires: bool,
+    },
+    /// Applies a new mode to an external pool.
+    SetMode {
+        mode: Mode,
     },
     OpenBreaker {
         lasts: u32,

@@ -1,7 +1,10 @@
 use navarch_proto::fleet::FleetSpec;
 use serde::{Deserialize, Serialize};
 
-use super::{error::SwarmError, scenario::Remedy};
+use super::{
+    error::SwarmError,
+    scenario::{Remedy, flow},
+};
 
 /// The settings of a simulation run, from which Navarch's configuration file is generated.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -78,6 +81,57 @@ pub(crate) struct PoolSetup {
     pub(crate) has_cost_budget: bool,
     /// The pool's `workload.drain_deadline`, in seconds.
     pub(crate) drain_deadline: Option<u32>,
+    /// Set if another system owns the machines. It keeps between one and `max_nodes` of them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) external: Option<External>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct External {
+    pub(crate) mode: Mode,
+    pub(crate) replace: Owner,
+    /// Whether a Node selector or a partition finds the members. Otherwise their agents name the pool.
+    pub(crate) selects: bool,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Mode {
+    Observe,
+    Cordon,
+    Repair,
+}
+
+/// Who acts on a machine that Navarch hands over.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Owner {
+    /// An operator repairs the machine.
+    Manual,
+    /// The machine is terminated, and another one is launched.
+    Karpenter,
+    /// A controller sees a label and repairs the machine.
+    Label,
+}
+
+impl External {
+    fn lines(self, pool: &str, is_kubernetes: bool) -> Vec<String> {
+        let replace = match self.replace {
+            Owner::Manual => "none",
+            Owner::Karpenter => "karpenter",
+            Owner::Label => "label, replace_label: broken=true",
+        };
+        let members = match (self.selects, is_kubernetes) {
+            (false, _) => String::new(),
+            (true, true) => format!(", node_selector: {{pool: {pool}}}"),
+            (true, false) => format!(", partition: {pool}"),
+        };
+        vec![
+            format!("mode: {}", flow(&self.mode)),
+            format!("external: {{replace: {replace}{members}}}"),
+        ]
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -115,6 +169,7 @@ impl Setup {
                  uncordon_url: 'https://jobs.invalid/uncordon', drain_url: \
                  'https://jobs.invalid/drain', drain_status_url: 'https://jobs.invalid/drained'}}"
             }
+            Workloads::Scheduler if self.is_kubernetes() => "{type: kubernetes}",
             Workloads::Scheduler => {
                 "{type: slurm, slurm: {url: 'https://jobs.invalid', token_env: SLURM_JWT}}"
             }
@@ -135,11 +190,28 @@ impl Setup {
         text += "pools:\n";
         for (index, pool) in self.pools.iter().enumerate() {
             text += &format!("  {}:\n", pool_name(index));
-            for line in pool.lines(&self.provider_of(index), self.site.as_ref().zip(Some(index))) {
+            let machines = match pool.external {
+                Some(external) => external.lines(&pool_name(index), self.is_kubernetes()),
+                None => {
+                    pool.launch_lines(&self.provider_of(index), self.site.as_ref().zip(Some(index)))
+                }
+            };
+            for line in machines.into_iter().chain(pool.shared_lines()) {
                 text += &format!("    {line}\n");
             }
         }
         Ok(navarch_config::parse_fleet(&text, "")?)
+    }
+
+    /// Returns whether the scheduler is Kubernetes, which is so only if an owner needs it.
+    pub(crate) fn is_kubernetes(&self) -> bool {
+        self.pools.iter().filter_map(|pool| pool.external).any(|one| one.replace != Owner::Manual)
+    }
+
+    /// Returns what Navarch may do in a pool. A provider in observe mode still allows cordons.
+    pub(crate) fn mode(&self, pool: usize) -> Mode {
+        let of_provider = if self.observe { Mode::Cordon } else { Mode::Repair };
+        self.pools[pool].external.map_or(of_provider, |external| external.mode)
     }
 
     pub(crate) fn provider_of(&self, pool: usize) -> String {
@@ -168,15 +240,11 @@ impl PoolSetup {
         [format!("providers: [{}]", entries.join(", "))].into_iter().chain(zones).collect()
     }
 
-    fn lines(&self, provider: &str, site: Option<(&Site, usize)>) -> Vec<String> {
-        let Self { min_nodes, nodes, max_nodes, spares, auto_replace, .. } = self;
+    fn shared_lines(&self) -> Vec<String> {
+        let Self { spares, auto_replace, .. } = self;
         let mut repairs: Vec<_> = self.repairs.iter().map(|repair| repair.name()).collect();
         repairs.extend(auto_replace.then_some(Remedy::Replace.name()));
         let mut lines = vec![
-            format!("instance_type: {INSTANCE_TYPE}"),
-            "user_data: none".to_owned(),
-            format!("min_nodes: {min_nodes}"),
-            format!("max_nodes: {max_nodes}"),
             format!("spares: {spares}"),
             "health:".to_owned(),
             format!("  auto_replace: {auto_replace}"),
@@ -188,6 +256,18 @@ impl PoolSetup {
             Preflight::BurnIn => format!("  preflight: {BURN_IN}"),
             Preflight::Misspelled => "  preflight: burnin".to_owned(),
         }));
+        lines.extend(self.drain_deadline.map(|s| format!("workload: {{drain_deadline: {s}s}}")));
+        lines
+    }
+
+    fn launch_lines(&self, provider: &str, site: Option<(&Site, usize)>) -> Vec<String> {
+        let Self { min_nodes, nodes, max_nodes, .. } = self;
+        let mut lines = vec![
+            format!("instance_type: {INSTANCE_TYPE}"),
+            "user_data: none".to_owned(),
+            format!("min_nodes: {min_nodes}"),
+            format!("max_nodes: {max_nodes}"),
+        ];
         lines.extend(self.autoscaling.map(|autoscaling| match autoscaling {
             Autoscaling::Reactive => "autoscaling: {type: reactive}".to_owned(),
             Autoscaling::Demand => "autoscaling: {type: demand}".to_owned(),
@@ -201,7 +281,6 @@ impl PoolSetup {
         if self.has_cost_budget {
             lines.push(format!("budget: {{dollars_a_month: {}, then: hold}}", nodes * 3));
         }
-        lines.extend(self.drain_deadline.map(|s| format!("workload: {{drain_deadline: {s}s}}")));
         lines
     }
 }

@@ -63,8 +63,10 @@ fn disabling_any_safety_check_on_node_disruption_causes_an_invariant_violation()
     use navarch_fleet::GateRule;
 
     // The leader checks a node's work itself, so that rule only stops a wrong proposal. The tests of
-    // the controllers make one.
-    for &rule in GateRule::ALL.iter().filter(|rule| **rule != GateRule::Witness) {
+    // the controllers make one. They also cover the wait for evidence, which protects no work.
+    for &rule in
+        GateRule::ALL.iter().filter(|rule| ![GateRule::Witness, GateRule::Evidence].contains(*rule))
+    {
         let heading = format!("# Without the rule {rule}: ");
         let text =
             documents(REMOVED_RULES).find(|text| text.starts_with(&heading)).expect(&heading);
@@ -94,6 +96,7 @@ fn invariant_checker_detects_replacement_of_an_unreachable_rack_at_feature_level
     let dark_racks = (0..FIRST_SEEDS).filter_map(|seed| {
         let mut scenario = Scenario::generate(seed, HIGHEST_LEVEL);
         scenario.events.retain(|one| matches!(one.action, Action::Fault(Fault::DarkRack { .. })));
+        scenario.setup.pools.iter_mut().for_each(|pool| pool.external = None);
         (!scenario.events.is_empty()).then_some(scenario)
     });
     let (swarm, mut unprotected) =

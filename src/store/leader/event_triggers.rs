@@ -68,10 +68,11 @@ impl EventTriggers {
 impl Trigger {
     fn matches(&self, event: &FleetEvent) -> bool {
         let kind = event.kind.as_str();
-        // Every controller is woken when the pause after a snapshot restore (adopt mode) ends,
-        // because the paused controllers have work pending.
-        let adoption_ended = kind == EventKind::AdoptionEnded.as_str();
-        adoption_ended || (self.kinds.contains(&kind) && event.actor != self.actor)
+        // Every controller is woken when adopt mode or a pause of the whole fleet ends, because
+        // most of them have work pending.
+        let resumptions = [EventKind::AdoptionEnded, EventKind::FleetResumed];
+        resumptions.map(EventKind::as_str).contains(&kind)
+            || (self.kinds.contains(&kind) && event.actor != self.actor)
     }
 }
 

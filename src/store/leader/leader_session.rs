@@ -13,7 +13,7 @@ use futures::{StreamExt as _, stream};
 use navarch_proto::fleet::{ExpireCommands, proposal::Kind};
 use tokio_util::sync::CancellationToken;
 
-use super::{Report, crash_point};
+use super::{Report, Reports, crash_point};
 use crate::{Author, Committed, FleetStore, ProposeError, View};
 
 /// How long a controller waits for a proposal to be applied. After this timeout the outcome is
@@ -39,19 +39,38 @@ pub struct LeaderSession {
     ended: CancellationToken,
     /// Set while a proposal from this controller has an unknown outcome and may still be applied.
     unsettled: Arc<AtomicBool>,
+    reports: Reports,
 }
 
 impl LeaderSession {
     #[doc(hidden)]
     pub fn new(session: u64, store: FleetStore, half_lease: Duration) -> Self {
         let (ended, unsettled) = (CancellationToken::new(), Arc::default());
-        Self { controller: "leader", session, store, half_lease, ended, unsettled }
+        Self {
+            controller: "leader",
+            session,
+            store,
+            half_lease,
+            ended,
+            unsettled,
+            reports: Reports::default(),
+        }
     }
 
     /// Returns a handle to the same leader session for the named controller.
     #[doc(hidden)]
     pub fn of(&self, controller: &'static str) -> Self {
         Self { controller, unsettled: Arc::default(), ..self.clone() }
+    }
+
+    pub(super) fn with_reports(self, reports: Reports) -> Self {
+        Self { reports, ..self }
+    }
+
+    /// Returns the reports of the controllers whose last pass had a failure.
+    #[doc(hidden)]
+    pub fn failed_passes(&self) -> Vec<navarch_proto::api::ControllerReport> {
+        self.reports.failed()
     }
 
     /// Closes the leader session, which stops all controllers.

@@ -72,6 +72,11 @@ impl Reports {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).values().cloned().collect()
     }
 
+    pub(super) fn failed(&self) -> Vec<ControllerReport> {
+        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        all.values().filter(|report| report.failed > 0).cloned().collect()
+    }
+
     pub(super) fn record(
         &self,
         name: &'static str,

@@ -35,7 +35,7 @@ impl ControllerRunner {
             .into_iter()
             .map(|controller| {
                 let wake = triggers.subscribe(&*controller);
-                let leader = leader.of(controller.name());
+                let leader = leader.of(controller.name()).with_reports(reports.clone());
                 spawner.spawn("controller", run(controller, wake, leader, reports.clone()))
             })
             .collect();

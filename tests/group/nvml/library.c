@@ -12,11 +12,13 @@
  *   throttle GPU REASONS  the GPU's throttle reasons
  *   load GPU PERCENT      the GPU's utilization
  *   count 0 COUNT         the machine has only this many GPUs
+ *   machine 0 NUMBER      the GPUs have the UUIDs of another machine
+ *   driver 0 MAJOR        the major version of the driver
  *   init 0 RESULT         initialization fails with this result
  *
  * While a process has the library open, a file exists with the state file's name and the suffix .open.
  *
- * GPU 1 does not report its memory size. Only the functions that the agent calls are defined, as in nvml.h. */
+ * GPU 1 does not report its memory size or serial number. Only the functions that the agent calls are defined, as in nvml.h. */
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -88,7 +90,7 @@ int nvmlInit_v2(void)
 
 int nvmlShutdown(void) { mark_open(0); return SUCCESS; }
 const char *nvmlErrorString(int result) { return result == GPU_IS_LOST ? "GPU is lost" : "an error"; }
-int nvmlSystemGetDriverVersion(char *text, unsigned length) { snprintf(text, length, "550.54.15"); return SUCCESS; }
+int nvmlSystemGetDriverVersion(char *text, unsigned length) { int major = state("driver", 0); snprintf(text, length, "%d.54.15", major < 0 ? 550 : major); return SUCCESS; }
 int nvmlSystemGetCudaDriverVersion_v2(int *version) { *version = 12040; return SUCCESS; }
 int nvmlDeviceGetCount_v2(unsigned *count) { int fewer = state("count", 0); *count = fewer < 0 ? GPUS : (unsigned)fewer; return SUCCESS; }
 
@@ -99,7 +101,10 @@ int nvmlDeviceGetHandleByIndex_v2(unsigned index, void **device)
 }
 
 int nvmlDeviceGetIndex(void *device, unsigned *index) { *index = (unsigned)of(device); return SUCCESS; }
-int nvmlDeviceGetUUID(void *device, char *text, unsigned length) { snprintf(text, length, "GPU-test-%d", of(device)); return answers(device); }
+int nvmlDeviceGetUUID(void *device, char *text, unsigned length) { snprintf(text, length, "GPU-test-%u", of(device) + GPUS * or_zero("machine", gpus)); return answers(device); }
+int nvmlDeviceGetSerial(void *device, char *text, unsigned length) { snprintf(text, length, "165400000000%d", of(device)); return of(device) == 1 ? NOT_SUPPORTED : answers(device); }
+int nvmlDeviceGetBoardPartNumber(void *device, char *text, unsigned length) { snprintf(text, length, "692-TEST"); return answers(device); }
+int nvmlDeviceGetInforomImageVersion(void *device, char *text, unsigned length) { snprintf(text, length, "G520.TEST"); return answers(device); }
 int nvmlDeviceGetName(void *device, char *text, unsigned length) { (void)device; snprintf(text, length, "Test GPU"); return SUCCESS; }
 
 int nvmlDeviceGetPciInfo_v3(void *device, struct pci *info)

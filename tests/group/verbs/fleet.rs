@@ -116,6 +116,8 @@ async fn pools(cli: &Cli<'_>, group: &Group) {
     fs::write(cli.folder().join("fleet.yaml"), config).unwrap();
     cli.causes("apply fleet.yaml", "pool get a", json!({"max_nodes": 7})).await;
     cli.causes("pool pause a", "pool get a", json!({"paused": true})).await;
+    cli.causes("pause --reason storm", "status", json!({"pause": {"reason": "storm"}})).await;
+    cli.causes("resume", "pool get jobs", json!({"paused": false})).await;
     cli.causes("pool resume a", "pool get a", json!({"paused": false})).await;
     cli.causes("pool scale a --nodes 3", "pool get a", json!({"running": 3})).await;
     cli.causes("pool report jobs --queue-depth 1", "pool get jobs", json!({"running": 1})).await;

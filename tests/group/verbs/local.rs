@@ -28,7 +28,8 @@ async fn files(cli: &Cli<'_>) {
         .await;
     cli.shows("config validate group/r3/replica.yaml", json!({"valid": true, "warnings": []}))
         .await;
-    cli.shows("config schema", json!({"$defs": {"pool": {"required": ["max_nodes"]}}})).await;
+    cli.shows("config schema", json!({"$defs": {"pool": {"else": {"required": ["max_nodes"]}}}}))
+        .await;
     cli.shows(
         "openapi",
         json!({"paths": {"/navarch.OperatorService/GetPool": {"post": {"x-role": "viewer"}}}}),

@@ -2,10 +2,12 @@
 //! binary, so a new command fails this test until it is covered here.
 
 mod bench;
+mod chart;
 mod checks;
 mod cli;
 mod config;
 mod fleet;
+mod incidents;
 mod local;
 mod nodes;
 mod replicas;
@@ -64,7 +66,9 @@ async fn with_a_fleet(turn: &Turn, verbs: &VerbTree) {
     topology::run(&cli).await;
     checks::run(&cli).await;
     fleet::run(&cli, &group).await;
+    incidents::run(&cli).await;
     config::run(&cli).await;
+    chart::run(&cli).await;
     local::run(&cli).await;
     replicas::run(&cli, &mut group).await;
 }

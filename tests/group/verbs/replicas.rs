@@ -14,6 +14,7 @@ pub(super) async fn run(cli: &Cli<'_>, group: &mut Group) {
 
 async fn membership(cli: &Cli<'_>, group: &mut Group) {
     cli.shows("replica list", json!([{"name": "r1"}, {"name": "r2"}, {"name": "r3"}])).await;
+    cli.shows("support-bundle bundle.json", json!({"file": "bundle.json", "missing": []})).await;
     cli.causes("replica level --hold", "replica level", json!({"held": true})).await;
     cli.causes("replica level --release", "replica level", json!({"held": false})).await;
     let follower = group.name((group.leader(LIMIT).await.unwrap() + 1) % 3);

@@ -12,6 +12,11 @@ app.kubernetes.io/name: navarch-agent
 app.kubernetes.io/instance: {{ .Release.Name | quote }}
 {{- end }}
 
+{{- define "navarch.hookSelector" -}}
+app.kubernetes.io/name: navarch-hook
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
 {{/* Takes the root context and a suffix for the name. Ends with the labels, so that a template can add more. */}}
 {{- define "navarch.metadata" -}}
 {{- $root := first . -}}
@@ -78,7 +83,7 @@ server:
 {{- define "navarch.config" -}}
 {{- $managed := include "navarch.managedConfig" . | fromYaml }}
 {{- $defaults := dict "cluster" (dict "auto_rejoin" true) "server" (dict "external_address" (print "https://" $managed.cluster.advertise_address)) }}
-{{- mergeOverwrite $defaults (deepCopy (first .).Values.config) $managed | toYaml }}
+{{- mergeOverwrite $defaults (include "navarch.fleet" (first .) | fromYaml) $managed | toYaml }}
 {{- end }}
 
 {{/* Optional fields of a Pod. Takes the root context and the values of the replicas or of the agent. */}}

@@ -6,6 +6,9 @@ data:
   context.yaml: |
     server: {{ include "navarch.servers" . }}
     ca_file: {{ if .Values.tls.publicSecret }}/etc/navarch-public/ca.crt{{ else }}/etc/navarch-tls/ca.pem{{ end }}
+  {{- if include "navarch.mode" . }}
+  fleet.yaml: | {{- omit (include "navarch.fleet" . | fromYaml) "cluster" | toYaml | nindent 4 }}
+  {{- end }}
   {{- range until (int .Values.replicas) }}
   {{ $.Release.Name }}-{{ . }}.yaml: | {{- include "navarch.config" (list $ .) | nindent 4 }}
   {{- end }}

@@ -17,7 +17,7 @@ spec:
           {{- with .Values.tls.publicSecret }}
           secret: {name: {{ quote . }}, key: ca.crt}
           {{- else }}
-          secret: {name: {{ quote .Values.tls.existingSecret }}, key: ca.pem}
+          secret: {name: {{ include "navarch.secret" (list . "tls") | quote }}, key: ca.pem}
           {{- end }}
       {{- with $monitoring.podMonitor.tokenSecret }}
       authorization:

@@ -24,6 +24,23 @@ spec:
     - ports:
         - {port: public, protocol: TCP}
       {{- with .Values.networkPolicy.publicFrom }}
-      from: {{ toJson . }}
+      {{- $hooks := dict "podSelector" (dict "matchLabels" (include "navarch.hookSelector" $ | fromYaml)) }}
+      from: {{ include "navarch.mode" $ | empty | ternary . (append . $hooks) | toJson }}
       {{- end }}
+{{- end }}
+{{- $critical := list }}
+{{- range list .Values.priorityClassName (and (include "navarch.hasAgent" .) .Values.agent.priorityClassName) | compact | uniq }}
+  {{- if hasPrefix "system-" . }}{{ $critical = append $critical . }}{{ end }}
+{{- end }}
+{{- if and $critical .Values.resourceQuota }}
+---
+# GKE admits a Pod of a system priority class only if a quota covers it. Source: "Limit Priority Class consumption by default"
+# in "Resource Quotas", Kubernetes documentation.
+apiVersion: v1
+kind: ResourceQuota
+metadata: {{- include "navarch.metadata" (list . "") | nindent 2 }}
+spec:
+  hard: {pods: 1M}
+  scopeSelector:
+    matchExpressions: [{scopeName: PriorityClass, operator: In, values: {{ toJson $critical }}}]
 {{- end }}

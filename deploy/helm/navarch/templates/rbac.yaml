@@ -6,7 +6,12 @@ kind: ServiceAccount
 metadata: {{- include "navarch.metadata" (list . "") | nindent 2 }}
   annotations: {{ toJson .Values.serviceAccountAnnotations }}
 automountServiceAccountToken: false
-{{- if .Values.rbac.scheduler }}
+{{- $mode := .Values.rbac.scheduler | ternary "repair" (include "navarch.mode" .) }}
+{{- if $mode }}
+{{- $deletes := .Values.rbac.scheduler }}
+{{- range (include "navarch.fleet" . | fromYaml).pools }}
+  {{- $deletes = or $deletes (not (hasKey . "external")) (eq (toString (.external).replace) "karpenter") }}
+{{- end }}
 ---
 # deploy/kubernetes/scheduler.yaml explains each rule.
 apiVersion: rbac.authorization.k8s.io/v1
@@ -14,12 +19,28 @@ kind: ClusterRole
 metadata:
   name: {{ $prefix }}:scheduler
 rules:
-  - {apiGroups: [""], resources: [nodes], verbs: [get, list, watch, patch, delete]}
+  {{- if eq $mode "repair" }}
+  - {apiGroups: [""], resources: [nodes], verbs: [get, list, watch, patch{{ if $deletes }}, delete{{ end }}]}
   - {apiGroups: [""], resources: [nodes/status], verbs: [patch]}
   - {apiGroups: [""], resources: [pods], verbs: [list, watch, delete]}
   - {apiGroups: [""], resources: [pods/eviction], verbs: [create]}
   - {apiGroups: [""], resources: [pods/status], verbs: [patch]}
   - {apiGroups: [""], resources: [events], verbs: [create]}
+  {{- else }}
+  - {apiGroups: [""], resources: [nodes], verbs: [get, list, watch]}
+  - {apiGroups: [""], resources: [pods], verbs: [list, watch]}
+  {{- end }}
+  {{- if eq $mode "cordon" }}
+  - {apiGroups: [""], resources: [nodes, nodes/status], verbs: [patch]}
+  - {apiGroups: [""], resources: [events], verbs: [create]}
+  {{- else if and (eq $mode "observe") .Release.IsUpgrade }}
+  {{- with include "navarch.markedNodes" . | fromJsonArray }}
+  # Lets Navarch remove what it has put on these Nodes in another mode.
+  - {apiGroups: [""], resources: [nodes, nodes/status], verbs: [patch], resourceNames: {{ toJson . }}}
+  # The old mode lasts until the hook has applied the new one.
+  - {apiGroups: [""], resources: [events], verbs: [create]}
+  {{- end }}
+  {{- end }}
   - {apiGroups: [resource.k8s.io], resources: [resourceclaims, resourceslices, deviceclasses], verbs: [list, watch]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1

@@ -18,11 +18,13 @@ spec:
       labels: {{- include "navarch.selector" . | nindent 8 }}
       annotations:
         # A changed configuration restarts the replicas in turn.
-        checksum/config: {{ print (include "navarch.config" (list . 0)) .Values.advertiseAddresses | sha256sum | quote }}
+        {{- $config := include "navarch.config" (list . 0) }}
+        {{- if include "navarch.mode" . }}{{ $config = pick (fromYaml $config) "cluster" "server" | toYaml }}{{ end }}
+        checksum/config: {{ print $config .Values.advertiseAddresses | sha256sum | quote }}
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
       serviceAccountName: {{ quote .Release.Name }}
-      automountServiceAccountToken: {{ or .Values.rbac.scheduler (not (empty .Values.rbac.providerNamespaces)) }}
+      automountServiceAccountToken: {{ or (include "navarch.mode" .) .Values.rbac.scheduler .Values.rbac.providerNamespaces | empty | not }}
       enableServiceLinks: false
       # The leader transfers leadership within two seconds, and in-flight requests complete.
       terminationGracePeriodSeconds: 30
@@ -60,9 +62,9 @@ spec:
             # Naming this key keeps the Pod from starting without it.
             - name: NAVARCH_AUTH_TOKEN
               valueFrom:
-                secretKeyRef: {name: {{ quote .Values.tokens.existingSecret }}, key: NAVARCH_AUTH_TOKEN}
+                secretKeyRef: {name: {{ include "navarch.secret" (list . "tokens") | quote }}, key: NAVARCH_AUTH_TOKEN}
           envFrom:
-            - secretRef: {name: {{ quote .Values.tokens.existingSecret }}}
+            - secretRef: {name: {{ include "navarch.secret" (list . "tokens") | quote }}}
           ports:
             - {name: public, containerPort: 50051}
             - {name: peers, containerPort: 50052}
@@ -99,7 +101,7 @@ spec:
         - name: config
           configMap: {name: {{ quote .Release.Name }}}
         - name: tls
-          secret: {secretName: {{ quote .Values.tls.existingSecret }}, defaultMode: 0440}
+          secret: {secretName: {{ include "navarch.secret" (list . "tls") | quote }}, defaultMode: 0440}
         {{- with .Values.tls.publicSecret }}
         - name: public-tls
           secret: {secretName: {{ quote . }}, defaultMode: 0440}

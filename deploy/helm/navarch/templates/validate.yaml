@@ -6,12 +6,6 @@
 {{- if not (and .image.repository .image.tag) }}
   {{- fail "set image.repository and image.tag: build the image with deploy/image.sh, and push it to your registry" }}
 {{- end }}
-{{- if not .tls.existingSecret }}
-  {{- fail (printf "set tls.existingSecret to a Secret with the files of `navarch tls init certs --hosts %s`, without ca-key.pem" (include "navarch.hosts" $)) }}
-{{- end }}
-{{- if not .tokens.existingSecret }}
-  {{- fail "set tokens.existingSecret to a Secret with the key NAVARCH_AUTH_TOKEN" }}
-{{- end }}
 {{- if lt (int .replicas) (int .initialReplicas) }}
   {{- fail "replicas must be at least initialReplicas, because the group forms only when all initial replicas run" }}
 {{- end }}
@@ -31,15 +25,9 @@
 {{- if has $.Release.Namespace .rbac.providerNamespaces }}
   {{- fail "rbac.providerNamespaces must not include the release's namespace, whose Pods can mount the replicas' Secrets" }}
 {{- end }}
-{{- if .agent.enabled }}
-  {{- if not .agent.existingSecret }}
-    {{- fail "set agent.existingSecret to a Secret with the keys NAVARCH_AGENT_TOKEN and ca.pem" }}
-  {{- end }}
-  {{- if has .agent.existingSecret (list .tls.existingSecret .tls.publicSecret .tokens.existingSecret) }}
+{{- if include "navarch.hasAgent" $ }}
+  {{- if has (include "navarch.secret" (list $ "agent")) (list (include "navarch.secret" (list $ "tls")) (include "navarch.secret" (list $ "tokens")) .tls.publicSecret) }}
     {{- fail "agent.existingSecret must differ from the replicas' Secrets, because every GPU node can read all of it" }}
-  {{- end }}
-  {{- if not .agent.nodeSelector }}
-    {{- fail "set agent.nodeSelector to the labels of your GPU nodes" }}
   {{- end }}
 {{- end }}
 {{- if and .monitoring.podMonitor.enabled (eq (dig "server" "metrics" "" .config) "token") (not .monitoring.podMonitor.tokenSecret) }}

@@ -28,7 +28,10 @@ pub(crate) async fn override_breaker(
     let committed = call.propose(Kind::OverrideBreaker(override_request), &author).await?;
     let now = call.api.store.log_time();
     let breaker = Some(call.api.store.view().fleet.breaker_info(&key, now));
-    Ok(Answer { message: OverrideBreakerResponse { breaker }, index: committed.index })
+    let fleet = call.local_view().fleet;
+    let others = fleet.overlapping_breakers(&key, now);
+    let overlapping = others.iter().map(|other| fleet.breaker_info(other, now)).collect();
+    Ok(Answer { message: OverrideBreakerResponse { breaker, overlapping }, index: committed.index })
 }
 
 /// Removes an operator's override of a circuit breaker, which then opens and closes automatically

@@ -11,7 +11,10 @@ use navarch_store::View;
 use tonic::{Code, Status};
 
 use super::{
-    config_access, dropped_workloads, get_config::revision, moved_providers, observe_mode,
+    config_access, dropped_workloads,
+    get_config::revision,
+    moved_providers,
+    observe_mode::{cordon_changes, pending_terminations, released_operations},
 };
 use crate::call::{Answer, Call};
 
@@ -68,22 +71,25 @@ async fn attempt(
     }
     config_access::require_admin_for_new_destinations(call, &present, &wanted)?;
     warnings.extend(moved_providers::check(fleet, &wanted, request.force)?);
+    if request.dry_run && !request.force {
+        warnings.extend(fleet.changed_clouds(&wanted));
+    }
     warnings.extend(dropped_workloads::check(fleet, &wanted, request.force, request.dry_run)?);
+    let next = fleet.with_modes_of(&wanted).map_err(|why| crate::errors::from_rejection(&why))?;
+    let changed = wanted.pools.iter().filter(|pool| fleet.pool_spec(&pool.name) != Some(*pool));
+    warnings.extend(changed.filter_map(|pool| fleet.evidence_warning(pool)));
     let left = |block: &str, name: &str| left(fleet, block, name, request.force);
     let added = wanted.pools.iter().filter(|pool| fleet.pool_spec(&pool.name).is_none());
     let warnings = warnings.iter().map(|warning| format!("warning: {warning}"));
     let mut message = ApplyFleetResponse {
         changes: navarch_config::diff_with_removal_notes(&present, &wanted, left),
         applied: false,
-        released_operations: observe_mode::released_operations(
-            fleet,
-            &wanted,
-            &mut call.api.gate(view),
-        ),
+        released_operations: released_operations(fleet, &next, &mut call.api.gate(view)),
         drift: navarch_rollout::drift_changes(fleet, &wanted),
         notes: warnings.chain(added.map(|pool| describe_new_pool(fleet, &wanted, pool))).collect(),
     };
-    message.changes.extend(observe_mode::pending_terminations(fleet, &wanted));
+    message.changes.extend(pending_terminations(fleet, &next));
+    message.notes.extend(cordon_changes(&fleet.within(&scope), &next));
     message.notes.extend(wanted.pools.iter().filter_map(|pool| describe_shrink(fleet, pool)));
     message.notes.extend(describe_new_checks(fleet, &wanted));
     message.drift.retain(|one| scope.has(&one.pool));
@@ -171,6 +177,10 @@ fn check_policy(wanted: &FleetSpec, level: u32) -> Result<(), Status> {
 /// configuration or from a running machine.
 pub(crate) fn describe_new_pool(fleet: &FleetState, wanted: &FleetSpec, pool: &PoolSpec) -> String {
     let PoolSpec { name, max_nodes, instance_type, .. } = pool;
+    if pool.external.is_some() {
+        let mode = navarch_fleet::Mode::of(pool);
+        return format!("new pool {name}: external, in {mode} mode: {}", mode.effect());
+    }
     let min_nodes = pool.min_nodes.saturating_add(pool.spares).min(*max_nodes);
     let price = || {
         let entry = pool.providers.iter().min_by_key(|entry| entry.priority)?;
@@ -208,6 +218,9 @@ fn describe_shrink(fleet: &FleetState, pool: &PoolSpec) -> Option<String> {
 /// Describes what happens to the machines of a removed pool or provider, as a suffix for its line
 /// in the diff.
 fn left(fleet: &FleetState, block: &str, name: &str, force: bool) -> String {
+    if block == "pools" && fleet.member_count(name).is_some_and(|count| count > 0) {
+        return ", once its nodes have left (they keep running, and are not repaired)".to_owned();
+    }
     let (machines, verb) = match block {
         "pools" => (fleet.pool_counts(name).occupancy(), "draining"),
         _ => (fleet.machines_at(name), "after terminating"),

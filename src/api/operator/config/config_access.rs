@@ -53,6 +53,10 @@ fn sensitive(spec: &mut FleetSpec) -> BTreeMap<String, &mut String> {
                 .as_mut()
                 .map(|one| (format!("{path}.notifier.webhook"), &mut one.headers)),
         );
+        let owner = pool.external.as_mut().and_then(|one| one.replace_webhook.as_mut());
+        headers.extend(
+            owner.map(|one| (format!("{path}.external.replace_webhook"), &mut one.headers)),
+        );
         values.insert(format!("{path}.user_data_text"), &mut pool.user_data);
         let commands =
             pool.bootstrap.iter_mut().flat_map(|one| &mut one.setup_commands).enumerate();
@@ -103,6 +107,9 @@ pub(crate) fn check_pool_operator(present: &FleetSpec, wanted: &FleetSpec) -> Re
         let key = match present.pools.iter().find(|old| old.name == new.name && !old.retiring) {
             None => "",
             Some(old) if old.budget != new.budget => ".budget",
+            Some(old) if old.external != new.external => ".external",
+            // The mode of such a pool also limits the nodes that have no pool.
+            Some(old) if old.mode != new.mode && new.selects_nodes() => ".mode",
             Some(old) if old.spares_from != new.spares_from => ".spares_from",
             Some(old) if old.workload != new.workload => ".workload (or `scheduler`)",
             Some(old) if old.notifier != new.notifier => ".notifier (or `scheduler`)",
@@ -203,7 +210,15 @@ fn destinations(spec: &FleetSpec) -> BTreeSet<(String, String)> {
         .chain(alerts)
         .chain(of_server)
         .chain(of_pools)
+        .chain(spec.pools.iter().filter_map(owner_destination))
         .collect()
+}
+
+/// Returns how an external pool's machines are replaced, if that uses the leader's credentials.
+fn owner_destination(pool: &PoolSpec) -> Option<(String, String)> {
+    let external = pool.external.as_ref().filter(|one| !matches!(&*one.replace, "" | "none"))?;
+    let sent = (&external.replace, &external.replace_label, &external.replace_webhook);
+    Some((format!("pools.{}.external.replace", pool.name), format!("{sent:?}")))
 }
 
 /// Returns the security-sensitive settings of a provider and of its hosts.

@@ -80,7 +80,9 @@ fn find<'a>(fleet: &'a FleetState, wanted: &FleetSpec) -> BTreeMap<Option<&'a st
         let after = match (old, new) {
             // A pool that is being removed keeps its own notifier, and the fleet's if the new one
             // has another type.
-            (Some(old), None) if fleet.pool_counts(&old.name).occupancy() > 0 => {
+            (Some(old), None)
+                if old.external.is_some() || fleet.pool_counts(&old.name).occupancy() > 0 =>
+            {
                 let of_same_type = of_fleet.filter(|one| one.r#type == before.r#type);
                 old.notifier.as_ref().or(of_same_type).or(Some(before))
             }

@@ -120,6 +120,14 @@ mod tests {
     }
 
     #[test]
+    fn changed_type_of_a_provider_with_machines_is_reported_as_needing_force() {
+        let fleet = fleet_with(provider("aws", "eu", &[])).view().fleet;
+        assert!(fleet.changed_clouds(&provider("aws", "us", &[])).is_empty());
+        let message = fleet.changed_clouds(&provider("gcp", "eu", &[])).remove(0);
+        assert!(message.contains("--force"), "{message}");
+    }
+
+    #[test]
     fn region_cannot_be_removed_from_a_provider_while_it_has_machines() {
         let fleet = fleet_with(provider("aws", "eu", &[("regions", "us,asia")])).view().fleet;
         assert_eq!(find(&fleet, &provider("aws", "us", &[("regions", "eu")])), []);

@@ -1,6 +1,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
-use navarch_fleet::{FleetState, Instance, LogTime, Price, dollars};
+use navarch_fleet::{FleetState, LogTime, Price, dollars};
 use navarch_proto::{
     api::{CostGroup, CostInfo, GetCostsRequest, GetCostsResponse},
     timestamp::to_unix_ms,
@@ -11,6 +11,7 @@ use tonic::Status;
 use crate::{
     call::{Answer, Call},
     paging::known_enum,
+    unpriced::{BilledMachine, billed_machines},
 };
 
 /// Returns instance costs grouped by day, month, pool or provider.
@@ -67,19 +68,18 @@ pub(crate) fn costs(
         nano.iter().map(|(name, nano)| (name.clone(), cost(name, *nano))).collect();
     let mut total = CostInfo { dollars_an_hour: Some(0.0), ..cost("total", total) };
     total.is_upper_bound = !bounded_rows.is_empty();
-    let name_of = |instance: &Instance| match by {
-        CostGroup::Unspecified | CostGroup::Pool => Some(instance.pool.to_string()),
-        CostGroup::Provider => Some(instance.provider.to_string()),
-        CostGroup::Day | CostGroup::Month => None,
-    };
-    for instance in fleet.billed_instances() {
-        let price = fleet.price_of(instance);
+    for BilledMachine { pool, provider, since, price } in billed_machines(fleet) {
+        let name = match by {
+            CostGroup::Unspecified | CostGroup::Pool => Some(pool.to_owned()),
+            CostGroup::Provider => Some(provider.to_owned()),
+            CostGroup::Day | CostGroup::Month => None,
+        };
         add(&mut total, price);
-        if let Some(name) = name_of(instance) {
+        if let Some(name) = name {
             let entry = costs.entry(name).or_insert_with_key(|name| cost(name, 0));
             add(entry, price);
         } else if price.is_none() {
-            let billed_days = days.0.max(instance.rented_from().day())..=days.1;
+            let billed_days = days.0.max(since.day())..=days.1;
             for name in billed_days.map(|day| period(by, day)).collect::<BTreeSet<_>>() {
                 costs
                     .entry(name)

@@ -179,6 +179,9 @@ fn clears(fleet: &FleetState, node: &Node, one: &Condition) -> String {
                 node.id
             )
         }
+        (ConditionSource::Event, ConditionClass::Fault) if fleet.leaves_repairs_to_others(node) => {
+            format!("when the checks pass after a reboot, or with `navarch uncordon {}`", node.id)
+        }
         (ConditionSource::Event, ConditionClass::Fault) => {
             format!("after a repair that covers this fault, or with `navarch uncordon {}`", node.id)
         }

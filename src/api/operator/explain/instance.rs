@@ -93,6 +93,15 @@ fn waits_for(fleet: &FleetState, instance: &Instance, now: LogTime) -> String {
             })
         }
         InstanceState::Terminating | InstanceState::Failed
+            if instance.may_have_machine()
+                && fleet.pool_restriction(instance.pool.as_str()).is_some() =>
+        {
+            format!(
+                "pool {} to enter repair mode, before which nothing is terminated",
+                instance.pool
+            )
+        }
+        InstanceState::Terminating | InstanceState::Failed
             if instance.may_have_machine() && fleet.is_observed(instance) =>
         {
             format!(

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use navarch_fleet::{Feature, FleetState, LogTime, describe_outcome};
-use navarch_proto::api::{ExplainResponse, JobOutcome, JobRecord};
+use navarch_proto::api::{ExplainResponse, Incident, JobOutcome, JobRecord};
 use tonic::Status;
 
 use super::lines::{finding, relative_to};
@@ -44,6 +44,13 @@ pub(super) fn explain(
     findings.extend(operations.into_iter().filter_map(|id| fleet.operation(id)).map(|one| {
         let (id, cause, node, state) = (one.id, one.cause, &one.node_id, one.state);
         finding("operation", format!("{id} ({cause}) on node {node}: {state}"))
+    }));
+    let incidents: BTreeSet<_> =
+        records.iter().filter_map(|job| job.incident_id.parse().ok()).collect();
+    findings.extend(incidents.into_iter().filter_map(|id| fleet.incident(id, now)).map(|one| {
+        let Incident { id, class, fault, node_id, .. } = &one;
+        let state = if one.ended_at.is_none() { "open" } else { one.resolution.as_str() };
+        finding("incident", format!("{id} ({class}, {fault}) on node {node_id}: {state}"))
     }));
     Ok(ExplainResponse { summary: describe_outcome(last), findings, ..ExplainResponse::default() })
 }

@@ -1,6 +1,6 @@
 use navarch_fleet::{LogTime, OperationId};
 use navarch_proto::{
-    api::{HealthStatus, RegisterNodeRequest},
+    api::{HealthStatus, NodeMetadata, RegisterNodeRequest},
     fleet::{
         CordonNode, CreateOperation, RecordVerdict, RegisterNode, UncordonNode, proposal::Kind,
     },
@@ -57,7 +57,7 @@ async fn node_explanation_reports_missing_heartbeats_before_the_node_is_marked_l
     let store = fleet();
     let later = LogTime::from_ms(store.log_time_ms() + 3_600_000);
     let summary = node::explain(&store.view().fleet, "n", later).unwrap().summary;
-    assert!(summary.starts_with("active: heartbeat overdue, but not marked lost"), "{summary}");
+    assert!(summary.starts_with("silent: heartbeat overdue, but not marked lost"), "{summary}");
 }
 
 #[tokio::test(flavor = "current_thread")]
@@ -98,4 +98,16 @@ async fn explanation_shows_the_current_and_next_steps_of_a_requested_repair() {
     let id = OperationId(accept(&store, Kind::CreateOperation(create)));
     let headline = format!("operation: {id} (operator) is waiting");
     assert_explains(&store, &[&headline, "current step: drain", "next steps: reboot, verify"]);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn explanation_names_a_pool_that_is_not_configured() {
+    let (store, _) = TestGroup::new().leading(1);
+    let labels = [("pool".to_owned(), "other".to_owned())].into();
+    let metadata = Some(NodeMetadata { labels, ..Default::default() });
+    let request =
+        Some(RegisterNodeRequest { node_id: "n".to_owned(), metadata, ..Default::default() });
+    accept(&store, Kind::RegisterNode(RegisterNode { request, ..Default::default() }));
+    fail_check(&store);
+    assert_explains(&store, &["its pool other is not configured"]);
 }

@@ -1,6 +1,6 @@
 //! Builds the lines that all explanations share, and formats their times.
 
-use navarch_fleet::{BreakerKey, FleetState, LogTime};
+use navarch_fleet::{BreakerKey, FleetState, LogTime, Pause};
 use navarch_proto::{api::Finding, timestamp::to_unix_ms};
 use prost_types::Timestamp;
 
@@ -59,4 +59,13 @@ pub(super) fn when(at: LogTime, now: LogTime) -> String {
         true => format!("in {} s", (at - now).div_ceil(1_000)),
         false => format!("{} s ago", (now - at) / 1_000),
     }
+}
+
+/// Describes the pauses of a pool or a node, and how to end them.
+pub(super) fn paused(fleet: &FleetState, pause: Pause<'_>, now: LogTime) -> Finding {
+    let reason = fleet.fleet_pause().filter(|pause| !pause.reason.is_empty());
+    let reason = reason.map(|pause| format!(" ({})", pause.reason)).unwrap_or_default();
+    let expiry = pause.until.map(|at| format!(", or wait for the expiry {}", relative(at, now)));
+    let (remedy, expiry) = (pause.remedy(), expiry.unwrap_or_default());
+    finding("paused", format!("{pause}{reason}; run {remedy}{expiry}"))
 }

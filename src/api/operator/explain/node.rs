@@ -6,7 +6,7 @@ use tonic::Status;
 
 use super::{
     conditions,
-    lines::{breakers, finding, when},
+    lines::{breakers, finding, paused, when},
     operation, repair,
 };
 use crate::{agent::gpu_driver, call::unknown_node};
@@ -20,9 +20,11 @@ pub(super) fn explain(
     now: LogTime,
 ) -> Result<ExplainResponse, Status> {
     let node = fleet.node(id).ok_or_else(|| unknown_node(id))?;
-    let status = match node.administrative {
-        SchedulingState::Draining(_) => node.administrative.to_string(),
-        _ => word(node.status().as_str_name(), "NODE_STATUS_"),
+    let status = match (fleet.node_state(node, is_overdue(fleet, node, now)), node.administrative) {
+        (state, drain @ SchedulingState::Draining(_)) if state.is_failed() => {
+            format!("{state} ({drain})")
+        }
+        (state, _) => state.to_string(),
     };
     let why = why(fleet, node, now);
     let mut findings = vec![
@@ -39,11 +41,8 @@ pub(super) fn explain(
             findings.push(finding("scheduler", text.join("; ")));
         }
     }
-    let subject = format!("node/{id}");
-    let alerts = fleet.alerts().filter(|alert| alert.over.is_none() && *alert.subject == *subject);
-    findings.extend(
-        alerts.map(|alert| finding("alert", format!("{}: {}", when(alert.since, now), alert.text))),
-    );
+    let problems = fleet.node_problems(node, now).into_iter();
+    findings.extend(problems.map(|one| finding("problem", one.text)));
     // An operator's repair request is stored as a health event. Omit that event, because the
     // `health` line of the output already shows the request.
     let event = node.health.event.as_deref().filter(|event| event.requested_by.is_empty());
@@ -64,9 +63,19 @@ pub(super) fn explain(
     let keys = [BreakerKey::fleet(), BreakerKey::pool(pool), BreakerKey::zone(&node.zone_key())];
     let domains = node.domains().map(BreakerKey::domain);
     findings.extend(breakers(fleet, keys.into_iter().chain(domains), now));
+    findings.extend(fleet.pause_of_node(node).map(|pause| paused(fleet, pause, now)));
+    findings.extend(mode(fleet, node));
     findings.extend(instance(fleet, node));
     let summary = format!("{status}: {why}");
     Ok(ExplainResponse { summary, findings, ..ExplainResponse::default() })
+}
+
+/// Describes what limits Navarch's actions on the node.
+fn mode(fleet: &FleetState, node: &Node) -> Vec<Finding> {
+    let restriction = fleet.restriction(node).filter(|_| !node.is_gone());
+    let mode = restriction.map(|one| finding("mode", format!("{one}: {}", one.mode().effect())));
+    let dispute = fleet.dispute(node).map(|(what, remedy)| format!("the node {what}; {remedy}"));
+    mode.into_iter().chain(dispute.map(|text| finding("conflict", text))).collect()
 }
 
 /// Returns the main reason for a node's status. Even a schedulable node may have a problem to
@@ -239,8 +248,18 @@ fn why_no_instance(fleet: &FleetState, node: &Node) -> String {
         instance.is_some_and(|one| one.may_have_machine())
     };
     let owners: Vec<_> = providers.map(|spec| spec.name.as_str()).filter(has_machine).collect();
+    if fleet.external_pool_of(node).is_some() {
+        return "none: the node is in an external pool, so another system owns it".to_owned();
+    }
     if owners.is_empty() {
-        return "none: the node is standalone and matches no instance record".to_owned();
+        let text = "none: the node is standalone and matches no instance record";
+        return match node.pool.as_ref().filter(|pool| fleet.pool_spec(pool.as_str()).is_none()) {
+            Some(pool) => format!(
+                "{text}; its pool {pool} is not configured, so check the agent's --pool and its \
+                 join token"
+            ),
+            None => text.to_owned(),
+        };
     }
     format!(
         "none, although a machine with this id was launched at {}: the agent reports the \

@@ -90,6 +90,14 @@ fn why_no_operation(fleet: &FleetState, node: &Node, now: LogTime) -> Option<Str
     }
     let limit = match instance.map(|one| one.pool.as_str()) {
         _ if fleet.offers(node, Step::Terminate) => None,
+        _ if node.is_being_removed() => Some("the machine's owner is removing it".to_owned()),
+        _ if fleet.offers(node, Step::HandOver) => node.is_lost().then(|| {
+            "it is handed over only if its scheduler cannot reach it either, after 15 minutes"
+                .to_owned()
+        }),
+        None if fleet.external_pool_of(node).is_some() => {
+            Some("its pool does not hand machines over for replacement".to_owned())
+        }
         None => Some(
             "the node is standalone (not launched by Navarch), so it is not replaced".to_owned(),
         ),

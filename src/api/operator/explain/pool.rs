@@ -9,9 +9,10 @@ use navarch_store::liveness::Liveness;
 use tonic::Status;
 
 use super::{
-    lines::{breakers, finding, when},
+    lines::{breakers, finding, paused, when},
     pool_launches, pool_operations, pool_workload,
 };
+use crate::node_counts::NodeCounts;
 use crate::operator::{instance::adopt_mode::suspension, pool::get_pool::no_such_pool};
 
 /// Explains a pool's size and target.
@@ -28,13 +29,17 @@ pub(in crate::operator) fn explain(
         return Err(no_such_pool(name));
     };
     let counts = fleet.pool_counts(name);
-    let mut findings = vec![finding("target", target(pool, now))];
+    let nodes = NodeCounts::of(fleet, liveness, fleet.nodes_in_pool(name), now);
+    let mut findings =
+        members(fleet, pool).unwrap_or_else(|| vec![finding("target", target(pool, now))]);
     findings.extend(pool_workload::demand(pool, now));
     findings.extend(autoscaler(pool, autoscalers));
-    findings.extend(gates(spec, pool, now));
-    findings.extend(size(fleet, spec, pool, counts));
+    findings.extend(gates(fleet, spec, pool, now));
+    if spec.external.is_none() {
+        findings.extend(size(spec, pool, counts));
+    }
     findings.extend(cost_budget(fleet, spec, now));
-    findings.extend(silent_nodes(fleet, liveness, name, now));
+    findings.extend((nodes.total() > 0).then(|| finding("nodes", nodes.to_string())));
     findings.extend(
         crate::pool_info::spares(fleet, liveness, pool, now)
             .map(|info| finding("spares", navarch_fleet::spares_summary(&info))),
@@ -45,6 +50,7 @@ pub(in crate::operator) fn explain(
             .push(finding("shared spares", format!("{ready} ready in pool {}", spec.spares_from)));
     }
     findings.extend(drift(fleet, spec));
+    findings.extend(fleet.evidence_warning(spec).map(|text| finding("evidence", text)));
     findings.extend(pool_launches::launches(fleet, pool, now));
     findings.extend(pool_launches::backoffs(fleet, spec, now));
     findings.extend(breakers(fleet, breakers_of(fleet, name), now));
@@ -57,13 +63,34 @@ pub(in crate::operator) fn explain(
         findings.push(finding("replacement", &*pool.replacement_held));
     }
     let decision = pool.decision.as_deref();
+    let out = match nodes.count(navarch_fleet::NodeState::is_out_of_service) {
+        0 => String::new(),
+        count => format!("; {count} out of service"),
+    };
     Ok(ExplainResponse {
-        summary: summary(fleet, liveness, spec, pool, now),
+        summary: summary(fleet, liveness, spec, pool, now) + &out,
         findings,
         inputs: decision.and_then(|one| one.inputs.as_ref()).map(inputs).unwrap_or_default(),
         reproduced: decision.and_then(|one| reproduced(spec, one, autoscalers)),
         ..ExplainResponse::default()
     })
+}
+
+/// Describes the members of an external pool. Returns `None` for another pool.
+fn members(fleet: &FleetState, pool: &Pool) -> Option<Vec<Finding>> {
+    const MAX_CONFLICTS: usize = 10;
+    let mut findings = vec![finding("members", fleet.member_source(pool.name.as_str())?)];
+    let gap = fleet.selection_gap(pool);
+    findings.extend(gap.map(|(what, remedy)| finding("selection", format!("{what}; {remedy}"))));
+    let claimed = fleet.tracked_nodes().filter(|node| {
+        node.pool.as_ref() == Some(&pool.name) || node.selected_by().contains(&pool.name)
+    });
+    let conflicts = claimed.filter_map(|node| {
+        let (what, remedy) = fleet.dispute(node)?;
+        Some(finding("conflict", format!("node {} {what}; {remedy}", node.id)))
+    });
+    findings.extend(conflicts.take(MAX_CONFLICTS));
+    Some(findings)
 }
 
 /// Returns the keys of the circuit breakers that can affect a pool. Zone and domain breakers are
@@ -87,6 +114,13 @@ fn summary(
     pool: &Pool,
     now: LogTime,
 ) -> String {
+    if let Some(size) = fleet.member_count(&spec.name) {
+        let pause = fleet.pause_of(&spec.name).map(|pause| pause.to_string());
+        let removal = "the pool is removed once its nodes are deleted or belong to another pool";
+        let why = spec.retiring.then(|| removal.to_owned()).or(suspension(fleet)).or(pause);
+        let why = why.as_deref().unwrap_or(navarch_fleet::Mode::of(spec).effect());
+        return format!("size {size}, {}: {why}", pool.reason);
+    }
     let counts = fleet.pool_counts(&spec.name);
     let (size, target) = (counts.size(), fleet.wanted_size(pool));
     let held = pool.hold_until.filter(|until| *until > now);
@@ -94,8 +128,8 @@ fn summary(
         removal(fleet, pool, counts)
     } else if let Some(suspension) = suspension(fleet) {
         suspension
-    } else if pool.paused {
-        "an operator paused the pool".to_owned()
+    } else if let Some(pause) = fleet.pause_of(&spec.name) {
+        pause.cause().to_owned()
     } else if size < target && !pool.held_reason.is_empty() {
         format!("launches are paused: {}", pool.held_reason)
     } else if size < target {
@@ -123,8 +157,8 @@ fn removal(fleet: &FleetState, pool: &Pool, counts: PoolCounts) -> String {
     let suspension = suspension(fleet);
     let waits = if let Some(suspension) = &suspension {
         suspension
-    } else if pool.paused {
-        "an operator paused the pool"
+    } else if let Some(pause) = fleet.pause_of(pool.name.as_str()) {
+        pause.cause()
     } else if left == 0 {
         "the removal of the pool is about to complete"
     } else {
@@ -155,17 +189,14 @@ fn ago(last: &LastDecision, now: LogTime) -> String {
     when(LogTime::from_ms(last.at_ms), now)
 }
 
-fn gates(spec: &PoolSpec, pool: &Pool, now: LogTime) -> Vec<Finding> {
+fn gates(fleet: &FleetState, spec: &PoolSpec, pool: &Pool, now: LogTime) -> Vec<Finding> {
     let mut findings = Vec::new();
     if spec.retiring {
         let text = "the pool was removed from the configuration; apply a configuration that contains it \
              to cancel the removal";
         findings.push(finding("removal", text));
     }
-    if pool.paused {
-        let text = format!("`navarch pool resume {}` resumes the pool", spec.name);
-        findings.push(finding("paused", text));
-    }
+    findings.extend(fleet.pause_of(&spec.name).map(|pause| paused(fleet, pause, now)));
     if let Some(until) = pool.hold_until.filter(|until| *until > now) {
         let text = format!(
             "autoscaling is suspended until {} ({})",
@@ -198,7 +229,7 @@ fn cooldowns(cooldown: Cooldown, now: LogTime) -> Vec<Finding> {
     ways.into_iter().filter_map(to_finding).collect()
 }
 
-fn size(fleet: &FleetState, spec: &PoolSpec, pool: &Pool, counts: PoolCounts) -> Vec<Finding> {
+fn size(spec: &PoolSpec, pool: &Pool, counts: PoolCounts) -> Vec<Finding> {
     let mut text = format!(
         "{}: {} running, {} booting, {} provisioning",
         counts.size(),
@@ -225,16 +256,6 @@ fn size(fleet: &FleetState, spec: &PoolSpec, pool: &Pool, counts: PoolCounts) ->
     if !pool.held_reason.is_empty() {
         findings.push(finding("purchases", format!("paused: {}", pool.held_reason)));
     }
-    let unhealthy = fleet.inactive_nodes().filter(|node| {
-        node.pool.as_ref() == Some(&pool.name)
-            && !node.is_gone()
-            && (node.health.latched || node.is_lost())
-    });
-    let unhealthy = unhealthy.count();
-    if unhealthy > 0 {
-        let all = fleet.nodes_in_pool(&spec.name).filter(|node| !node.is_gone()).count();
-        findings.push(finding("nodes", format!("{unhealthy} of {all} are unhealthy or lost")));
-    }
     findings
 }
 
@@ -245,25 +266,6 @@ fn cost_budget(fleet: &FleetState, spec: &PoolSpec, now: LogTime) -> Option<Find
     let caveat = crate::unpriced::HourlyCost::of_pool(fleet, &spec.name).caveat();
     let caveat = caveat.map(|text| format!(" ({text})")).unwrap_or_default();
     Some(finding("cost budget", format!("${spent:.0} of ${limit:.0} spent this month{caveat}")))
-}
-
-/// Reports the pool's nodes whose heartbeat is overdue, but that are not marked as lost.
-fn silent_nodes(
-    fleet: &FleetState,
-    liveness: &Liveness,
-    pool: &str,
-    now: LogTime,
-) -> Option<Finding> {
-    let nodes = fleet.nodes_in_pool(pool).filter(|node| !node.is_gone() && !node.is_lost());
-    let mut silent = nodes.filter(|node| liveness.is_silent(fleet, node, now));
-    let first = &silent.next()?.id;
-    let text = match silent.count() {
-        0 => format!("node {first} sends no heartbeats, but is not marked as lost"),
-        more => {
-            format!("node {first} and {more} more send no heartbeats, but are not marked as lost")
-        }
-    };
-    Some(finding("silent", text))
 }
 
 /// Reports instances that were launched with an earlier configuration.

@@ -42,7 +42,10 @@ pub(super) fn findings(fleet: &FleetState, pool: &Pool, clocks: Now) -> Vec<Find
         findings.push(finding("maintenance", format!("nodes in maintenance: {held}")));
     }
     let machines = fleet.instances_in_pool(name).filter(|one| one.may_have_machine());
-    if let observed @ 1.. = machines.filter(|one| fleet.is_observed(one)).count() {
+    if let Some(restriction) = fleet.pool_restriction(name) {
+        let mode = restriction.mode();
+        findings.push(finding("mode", format!("{mode}: {}", mode.effect())));
+    } else if let observed @ 1.. = machines.filter(|one| fleet.is_observed(one)).count() {
         let text = format!(
             "machines that are neither repaired nor terminated, because their provider is in \
              observe mode: {observed}"
@@ -100,7 +103,7 @@ pub(super) fn surplus(
     let staying = surplus.saturating_sub(removed + plan.leaving);
     let name = pool.name.as_str();
     let causes = [
-        (observed > 0, "observe mode"),
+        (observed > 0, fleet.pool_restriction(name).map_or("observe mode", |_| "the pool's mode")),
         (plan.has_protected, "maintenance"),
         (fleet.pool_counts(name).provisioning > 0, "unanswered launch requests"),
         (!fleet.nodes_in_outage(name).is_empty(), "an outage"),

@@ -116,7 +116,7 @@ async fn pool_explanation_lists_each_reason_that_blocks_scaling() {
         (
             "paused",
             vec![Kind::PausePool(PausePool { pool: pool(), paused: true, ..Default::default() })],
-            "paused: `navarch pool resume a`",
+            "paused: pool a is paused; run `navarch pool resume a`",
         ),
     ];
     for (what, kinds, expected) in steps {

@@ -1,4 +1,4 @@
-use navarch_fleet::{Drain, FleetState, LogTime, Node, Operation, SchedulingState, Step};
+use navarch_fleet::{Drain, FleetState, LogTime, Mode, Node, Operation, SchedulingState, Step};
 use navarch_proto::{
     api::{EndAdoptionRequest, EndAdoptionResponse},
     fleet::{EndAdoption, proposal::Kind},
@@ -57,7 +57,7 @@ fn forecast(api: &Api, fleet: &FleetState) -> EndAdoptionResponse {
     message.silent_nodes = silent.map(|node| node.id.to_string()).collect();
     message.objections = objections(api);
     let now = api.store.log_time();
-    message.disruptions = fleet.nodes().filter_map(|node| disruption(node, now)).collect();
+    message.disruptions = fleet.nodes().filter_map(|node| disruption(fleet, node, now)).collect();
     let EndAdoptionResponse { terminations, unregistered, silent_nodes, disruptions, .. } =
         &mut message;
     [terminations, unregistered, silent_nodes, disruptions].into_iter().for_each(truncate_lines);
@@ -67,14 +67,16 @@ fn forecast(api: &Api, fleet: &FleetState) -> EndAdoptionResponse {
 /// Describes a drain or repair that can kill the node's jobs once adopt mode (the pause after a
 /// restore) ends. A drain's deadline keeps running in that mode, although the workload scheduler is
 /// not notified of the drain.
-pub(crate) fn disruption(node: &Node, now: LogTime) -> Option<String> {
+pub(crate) fn disruption(fleet: &FleetState, node: &Node, now: LogTime) -> Option<String> {
     if let SchedulingState::Draining(Drain { deadline: Some(at), drained: false, .. }) =
         node.administrative
     {
         let is = if at <= now { "was" } else { "is" };
         return Some(format!("{}: the deadline of its drain {is} {}", node.id, relative(at, now)));
     }
-    let operation = node.operation().filter(|one| one.goal.ends_work())?;
+    let operation = node
+        .operation()
+        .filter(|one| one.goal.ends_work() && fleet.mode_of(node) == Mode::Repair)?;
     let Operation { id, cause, goal, .. } = operation;
     (*goal != Step::Terminate).then(|| format!("{}: {goal} by operation {id} ({cause})", node.id))
 }

@@ -100,6 +100,7 @@ async fn config_change_that_ends_observe_only_mode_lists_pending_operations_and_
     let fleet = store.view().fleet;
     let released = |wanted: &FleetSpec| {
         let mut gate = fleet.gate(fleet.log_time());
+        let wanted = &fleet.with_modes_of(wanted).unwrap();
         let operations = observe_mode::released_operations(&fleet, wanted, &mut gate).into_iter();
         let nodes = operations.map(|one| one.node_id);
         nodes.chain(observe_mode::pending_terminations(&fleet, wanted)).collect::<Vec<_>>()
@@ -124,6 +125,8 @@ async fn spare_node_that_stopped_sending_heartbeats_is_not_reported_as_ready_hea
     let (spare, gpu_metrics) = (fleet.node("m1").unwrap(), vec![GpuMetrics::default()]);
     let idle = NodeMetrics { gpu_metrics, ..Default::default() };
     liveness.record_heartbeat(spare.number, now.as_ms(), Some(&idle), 10_000);
+    let other = fleet.nodes().find(|node| node.id != spare.id).unwrap();
+    liveness.record_heartbeat(other.number, now.plus_ms(HOUR_MS).as_ms(), None, 10_000);
     let reported = |at: LogTime| {
         let info = crate::pool_info::info(&fleet, &liveness, fleet.pool("a").unwrap(), at);
         (
@@ -176,7 +179,7 @@ async fn config_apply_output_counts_spare_nodes_and_warns_that_a_paused_pool_blo
     assert_eq!(obstacle(), "");
     let pause = PausePool { pool: "a".to_owned(), paused: true, ..Default::default() };
     accept(&store, Kind::PausePool(pause));
-    assert_eq!(obstacle(), "the pool is paused");
+    assert_eq!(obstacle(), "an operator paused the pool");
 }
 
 #[tokio::test(flavor = "current_thread")]
@@ -199,18 +202,19 @@ async fn cost_of_a_day_is_marked_as_incomplete_if_a_machine_has_no_price() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn status_and_pool_explanation_name_a_node_whose_heartbeat_is_overdue() {
+async fn status_and_pool_explanation_count_a_node_whose_heartbeat_is_overdue() {
     let (fleet, liveness) = (fleet().view().fleet, Liveness::default());
     let now = fleet.log_time().plus_ms(1);
     liveness.record_heartbeat(fleet.node("m1").unwrap().number, now.as_ms(), None, 10_000);
+    let later_ms = now.plus_ms(HOUR_MS).as_ms();
+    liveness.record_heartbeat(fleet.node("m2").unwrap().number, later_ms, None, 10_000);
     for (at, expected) in [(now, 0), (now.plus_ms(HOUR_MS), 1)] {
-        let listed =
-            crate::operator::get_fleet_status::nodes_needing_attention(&fleet, &liveness, at);
+        let listed = crate::operator::get_fleet_status::out_of_service(&fleet, &liveness, at);
         assert_eq!(listed.count(), expected);
         let pool =
             crate::operator::explain::explain_pool(&fleet, "a", &Default::default(), &liveness, at);
         let findings = pool.unwrap().findings;
-        let silent = findings.iter().filter(|one| one.text.contains("m1 sends no heartbeats"));
+        let silent = findings.iter().filter(|one| one.text == "1 of 2 in service (1 silent)");
         assert_eq!(silent.count(), expected);
     }
 }

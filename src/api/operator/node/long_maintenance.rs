@@ -21,7 +21,7 @@ fn of_node(fleet: &FleetState, node: &Node, now: LogTime) -> Option<(u64, Mainte
         .min_by_key(|(since_ms, _)| *since_ms)?;
     let lasted_ms = now.as_ms().checked_sub(since_ms).filter(|ms| *ms > REPORT_AFTER_MS)?;
     let hours = std::time::Duration::from_millis(lasted_ms).as_secs_f64() / 3_600.0;
-    let price = fleet.instance_of(node).and_then(|one| fleet.price_of(one));
+    let price = fleet.price_of_node(node);
     let info = MaintenanceInfo {
         node_id: node.id.to_string(),
         hold: Some(hold),

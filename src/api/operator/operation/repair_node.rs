@@ -104,20 +104,13 @@ fn check(fleet: &FleetState, node: &Node, action: RepairAction) -> Result<(), St
     if node.is_gone() {
         return Err(format!("node {id} is terminated: there is nothing to repair"));
     }
-    let pool = node.instance_id.as_ref().and(node.pool.as_ref());
-    let held = pool.and_then(|pool| fleet.pool(pool.as_str())).filter(|pool| pool.paused);
-    if let Some(pool) = held {
-        return Err(format!(
-            "pool {} is paused, so no repairs run in it; run `navarch pool resume {}` first",
-            pool.name, pool.name
-        ));
+    // Below feature level 2, a pause does not stop the repair of a standalone node.
+    let can_be_paused = node.instance_id.is_some() || fleet.has_operations();
+    if let Some(pause) = fleet.pause_of_node(node).filter(|_| can_be_paused) {
+        return Err(format!("{pause}, so no repairs run; run {} first", pause.remedy()));
     }
-    if let Some(one) = fleet.instance_of(node).filter(|one| fleet.is_observed(one)) {
-        let provider = &one.provider;
-        return Err(format!(
-            "provider {provider} is in observe mode; remove `mode: observe` from its configuration \
-             first"
-        ));
+    if let Some(restriction) = fleet.restriction(node) {
+        return Err(restriction.with_remedy(navarch_fleet::Mode::Repair));
     }
     // While the fleet is suspended, such as after a snapshot restore, a repair is rejected below
     // feature level 2. From level 2 on, it is accepted and waits until the fleet is resumed.
@@ -127,8 +120,10 @@ fn check(fleet: &FleetState, node: &Node, action: RepairAction) -> Result<(), St
         return Err(format!("no repair can start: {why}"));
     }
     match action {
+        RepairAction::Replace if fleet.external_pool_of(node).is_some() => Ok(()),
         RepairAction::Replace if node.instance_id.is_none() => Err(format!(
-            "node {id} is a standalone node that Navarch did not launch, so it cannot be replaced"
+            "node {id} is a standalone node that Navarch did not launch, so it cannot be replaced; \
+             to hand it over to its owner, add it to an external pool"
         )),
         RepairAction::RepairHost if node.instance_id.is_none() => Err(format!(
             "node {id} is a standalone node that Navarch did not launch; report the host to its \

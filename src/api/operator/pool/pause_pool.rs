@@ -33,8 +33,10 @@ pub(crate) async fn pause_pool(
     let committed = call.propose(Kind::PausePool(pause), &author).await?;
     let fleet = call.api.store.view().fleet;
     let pool = Some(pool_info(&call, &fleet, &request.name)?);
-    let warnings =
-        if request.paused { Vec::new() } else { overdue_drains(&fleet, &request.name, call.now()) };
+    let warnings = match fleet.is_paused(&request.name) {
+        true => Vec::new(),
+        false => overdue_drains(&fleet, &request.name, call.now()),
+    };
     Ok(Answer { message: PausePoolResponse { pool, warnings }, index: committed.index })
 }
 

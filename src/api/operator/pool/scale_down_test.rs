@@ -1,13 +1,13 @@
 //! Tests that `pool scale`, `explain pool` and `snapshot end-adoption` correctly predict which
 //! machines are terminated.
 
-use navarch_fleet::LogTime;
+use navarch_fleet::{LogTime, REPAIR_LABEL};
 use navarch_proto::{
-    api::ScalePoolRequest,
+    api::{NodeMetadata, RegisterNodeRequest, ScalePoolRequest},
     fleet::{
         AdvanceOperation, ApplyFleetSpec, BeginAdoption, CancelOperation, CordonNode,
         CreateOperation, DeclareLost, DrainNode, EndAdoption, HoldScaleDown, NotifierSpec,
-        PausePool, ScalePool, SlurmSpec, advance_operation::Change, proposal::Kind,
+        PausePool, RegisterNode, ScalePool, SlurmSpec, advance_operation::Change, proposal::Kind,
     },
 };
 use navarch_scaling::Autoscalers;
@@ -98,7 +98,10 @@ async fn scale_down_removes_no_healthy_machine_if_another_machine_is_already_bei
     let skip = AdvanceOperation { operation_id, node_id, step, change, ..Default::default() };
     accept(&store, Kind::AdvanceOperation(skip));
     assert_eq!(scaled_to_one(&store, &liveness), (vec![], String::new()));
-    assert_eq!(explained(&store, &liveness), "1 will be removed by another operation");
+    assert_eq!(
+        explained(&store, &liveness),
+        "1 will be removed by another operation; 1 out of service"
+    );
 }
 
 #[tokio::test(flavor = "current_thread")]
@@ -138,11 +141,32 @@ async fn preview_of_resuming_after_a_restore_lists_overdue_drains_and_pending_te
     accept(&store, Kind::DrainNode(DrainNode { node_id, deadline_ms, ..Default::default() }));
     request(&store, "m2", "operator", "replace");
     let (fleet, later) = (store.view().fleet, now(&store).plus_ms(660_000));
-    let listed: Vec<_> = fleet.nodes().filter_map(|node| disruption(node, later)).collect();
+    let listed: Vec<_> = fleet.nodes().filter_map(|node| disruption(&fleet, node, later)).collect();
     assert_eq!(listed, ["m1: the deadline of its drain was 10 min ago"]);
     let forecast = fleet.forecast();
     assert_eq!(forecast.terminations, ["i2 (running, machine m2 of cloud, pool a)"]);
     assert_eq!(forecast.pools[0].to_terminate, 1);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn post_restore_dry_run_lists_no_repair_that_the_mode_forbids() {
+    let store = fleet();
+    let metadata = Some(NodeMetadata {
+        labels: [(REPAIR_LABEL.to_owned(), "reboot".to_owned())].into_iter().collect(),
+        boot_id: "boot-1".to_owned(),
+        ..Default::default()
+    });
+    let (node_id, provider) = ("m1".to_owned(), "cloud".to_owned());
+    let agent = Some(RegisterNodeRequest { node_id, provider, metadata, ..Default::default() });
+    accept(&store, Kind::RegisterNode(RegisterNode { request: agent, ..Default::default() }));
+    request(&store, "m1", "operator", "reboot");
+    let is_listed = || {
+        let fleet = store.view().fleet;
+        disruption(&fleet, fleet.node("m1").unwrap(), now(&store)).is_some()
+    };
+    assert!(is_listed());
+    apply(&store, spec(", mode: observe"));
+    assert!(!is_listed());
 }
 
 #[tokio::test(flavor = "current_thread")]

@@ -78,15 +78,14 @@ pub(crate) fn outlook(
 fn removal_caveat(fleet: &FleetState, name: &str, plan: &ScaleDownPlan<'_>) -> Option<String> {
     let removals = plan.removals();
     let pool = fleet.pool(name).filter(|_| !removals.is_empty())?;
-    if pool.paused {
-        Some(format!("a paused pool does not shrink; run `navarch pool resume {name}`"))
+    if let Some(pause) = fleet.pause_of(pool.name.as_str()) {
+        Some(format!("a paused pool does not shrink; run {}", pause.remedy()))
     } else if let Some(suspension) = crate::operator::instance::adopt_mode::suspension(fleet) {
         Some(suspension)
     } else if let Some(node) = plan.awaited {
         Some(awaited_node(node))
-    } else if let Some(one) = removals.iter().find(|one| fleet.is_observed(one)) {
-        let provider = &one.provider;
-        Some(format!("provider {provider} is in observe mode, in which nothing is terminated"))
+    } else if let Some(one) = removals.iter().find_map(|one| fleet.instance_restriction(one)) {
+        Some(format!("{one}, in which nothing is terminated"))
     } else {
         let text = "other machines may be chosen for termination, because machines that the \
                     scheduler reports as idle are removed first";
@@ -113,7 +112,10 @@ fn growth_obstacle(fleet: &FleetState, request: &ScalePoolRequest, now: LogTime)
     let observes = |name| fleet.provider_spec(name).is_some_and(ProviderSpec::observes);
     match navarch_scaling::LaunchHold::of_cost_budget(fleet, name, now) {
         Some(hold) => Some(hold.to_string()),
-        _ if pool.paused => Some(format!("the pool is paused; run `navarch pool resume {name}`")),
+        _ if let Some(pause) = fleet.pause_of(name) => {
+            Some(format!("{pause}; run {}", pause.remedy()))
+        }
+        _ if let Some(restriction) = fleet.pool_restriction(name) => Some(restriction.to_string()),
         _ if spec.providers.iter().all(|entry| observes(&entry.name)) => {
             Some("its providers are in observe mode".to_owned())
         }

@@ -88,7 +88,10 @@ fn render_forecast(forecast: &api::EndAdoptionResponse, screen: Screen) -> Strin
             [Cell::from(pool.name.as_str())].into_iter().chain(counts).collect()
         })
         .collect();
-    let mut parts = vec![render(&COLUMNS, &rows, true, screen)];
+    let mut parts = vec![match rows.is_empty() {
+        true => "No pool launches machines.".to_owned(),
+        false => render(&COLUMNS, &rows, true, screen),
+    }];
     let unknown = match forecast.unknown_agents {
         0 => Vec::new(),
         count => vec![format!("{count} agents: {}", forecast.unknown_agent_ids.join(", "))],

@@ -198,6 +198,7 @@ impl control::ControlPlaneService for Stub {
                 expected_gpus: 0,
             }),
             secret_accepted: false,
+            ..Default::default()
         })
     }
 

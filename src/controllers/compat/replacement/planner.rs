@@ -8,7 +8,6 @@ use navarch_proto::fleet::{
     HoldReplacement, KeepInstance, PoolSpec, RequestInstance, proposal::Kind,
 };
 use navarch_provider::launch::PlacementState;
-use navarch_scaling::LaunchHold;
 
 use super::{
     candidate::{ReplacementCandidate, assess, retire},
@@ -74,10 +73,9 @@ impl<N: FnMut() -> String> ReplacementPlanner<'_, '_, N> {
     /// Plans the repair or replacement of one pool's lost and unhealthy machines (`cases`).
     pub(crate) fn pool(&mut self, spec: &PoolSpec, mut cases: Vec<ReplacementCandidate<'_>>) {
         let fleet = self.planner.fleet;
-        if fleet.pool(&spec.name).is_some_and(|pool| pool.paused) {
+        if let Some(pause) = fleet.pause_of(&spec.name) {
             // Pausing the pool also suspends replacements that are in progress.
-            let held =
-                if cases.is_empty() { String::new() } else { LaunchHold::Paused.to_string() };
+            let held = if cases.is_empty() { String::new() } else { pause.cause().to_owned() };
             return self.hold(spec, held);
         }
         let counts = fleet.pool_counts(&spec.name);

@@ -238,6 +238,11 @@ impl LaunchPlanner<'_> {
             self.providers.get(self.fleet, &entry.name).map_err(LaunchHold::Misconfigured)?;
         let native_type = instance_type(pool, entry, spec).map_err(LaunchHold::Misconfigured)?;
         let (provider, instance_type) = (entry.name.clone(), native_type.to_owned());
+        if let Some(restriction) = self.fleet.pool_restriction(&pool.name) {
+            let count = super::shortage::missing(self.fleet, pool);
+            let text = format!("{restriction}: would launch {count} {instance_type} at {provider}");
+            return Err(LaunchHold::Excluded(text));
+        }
         if observes(spec) {
             let count = super::shortage::missing(self.fleet, pool);
             return Err(LaunchHold::ObserveMode { provider, count, instance_type });

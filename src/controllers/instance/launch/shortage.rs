@@ -88,8 +88,10 @@ fn plan_launches(
     new_id: &mut impl FnMut() -> String,
 ) -> (Vec<Kind>, Option<LaunchHold>) {
     let mut missing = missing(planner.fleet, pool);
-    if missing > 0 && planner.fleet.pool(&pool.name).is_some_and(|pool| pool.paused) {
-        return (Vec::new(), Some(LaunchHold::Paused));
+    if missing > 0
+        && let Some(pause) = planner.fleet.pause_of(&pool.name)
+    {
+        return (Vec::new(), Some(LaunchHold::Paused(pause.cause())));
     }
     // An open breaker still allows launches up to the pool's minimum.
     let to_minimum = pool.min_nodes.saturating_sub(planner.fleet.pool_counts(&pool.name).size());

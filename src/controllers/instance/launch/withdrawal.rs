@@ -61,8 +61,10 @@ fn unneeded_in<'a>(
     }
     let withdrawn = sent.withdrawn();
     let cancelled = |request: &Instance| {
-        if pool.paused {
-            Some("an operator paused the pool")
+        if let Some(pause) = fleet.pause_of(pool.name.as_str()) {
+            Some(pause.cause())
+        } else if fleet.pool_restriction(pool.name.as_str()).is_some() {
+            Some("the pool's mode does not allow launches")
         } else if fleet.provider_spec(request.provider.as_str()).is_some_and(observes) {
             Some("the requested provider is in observe mode, which does not launch machines")
         } else {

@@ -1,13 +1,13 @@
 //! Blocks automatic termination when there are too many orphaned machines. A large number suggests
 //! lost records or two groups that share a cluster ID, and the machines may be running jobs.
 
-use std::{sync::Arc, time::Duration};
+use std::sync::Arc;
 
-use navarch_fleet::{EventKind, FleetState};
+use navarch_fleet::{EventKind, FleetState, Problem, ProblemKind};
 use navarch_proto::{api::FleetEvent, timestamp::to_unix_ms};
 use navarch_store::liveness::Liveness;
 
-use crate::alert::alert_rules::{AlertSource, Condition};
+use crate::alert::sources::ProblemSource;
 
 /// Termination is never blocked for this many orphaned machines or fewer.
 const FEW: usize = 3;
@@ -45,28 +45,24 @@ pub(super) fn allowance(fleet: &FleetState, provider: &str, now_ms: u64) -> usiz
 /// Raises an alert for each provider that has too many orphans to terminate automatically.
 pub(crate) struct OrphanAlerts(pub(crate) Arc<Liveness>);
 
-impl AlertSource for OrphanAlerts {
-    fn conditions(&self, fleet: &FleetState, _: u64) -> Vec<Condition> {
-        let mut conditions = Vec::new();
-        for provider in fleet.spec().map_or(&[][..], |spec| &spec.providers) {
-            let (name, key) = (&provider.name, format!("orphans/{}/held", provider.name));
+impl ProblemSource for OrphanAlerts {
+    fn problems(&self, fleet: &FleetState, _: u64) -> Vec<Problem> {
+        let problem = |name: &str| {
+            let text = format!(
+                "more than {FEW} machines, and more than {HELD_ABOVE_PERCENT} % of this \
+                 cluster's machines at provider {name}, match no instance record; only those that \
+                 send no heartbeats are terminated, at most {PER_HOUR} per hour: list them, then \
+                 adopt or terminate them"
+            );
+            let next = "navarch instance terminate --orphans --dry-run";
+            let problem = Problem::new(ProblemKind::Orphans, &format!("{name}/held"), text, next);
             match self.0.held_orphans().count(name) {
-                None => conditions.extend(Condition::still_firing(fleet, &key)),
-                Some(0) => {}
-                Some(_) => conditions.push(Condition {
-                    key,
-                    subject: format!("provider/{name}"),
-                    text: format!(
-                        "more than {FEW} machines, and more than {HELD_ABOVE_PERCENT} % of this \
-                         cluster's machines at provider {name}, match no instance record; only \
-                         those that send no heartbeats are terminated, at most {PER_HOUR} per \
-                         hour: list them with `navarch instance terminate --orphans --dry-run`, \
-                         then adopt or terminate them"
-                    ),
-                    lasting: Duration::ZERO,
-                }),
+                None => fleet.last_known_problem(&problem.key),
+                Some(0) => None,
+                Some(_) => Some(problem.about("provider", name)),
             }
-        }
-        conditions
+        };
+        let providers = fleet.spec().into_iter().flat_map(|spec| &spec.providers);
+        providers.filter_map(|one| problem(&one.name)).collect()
     }
 }

@@ -79,6 +79,7 @@ impl ControlPlaneService for Replica {
                 expected_gpus: 0,
             }),
             secret_accepted: false,
+            ..Default::default()
         }))
     }
 

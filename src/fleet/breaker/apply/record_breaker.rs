@@ -60,6 +60,9 @@ pub(crate) fn apply(
         context.emit(event(kind, &key, &reason, counts));
     }
     if after != before {
+        for id in before.opening.iter().chain(&after.opening).flat_map(|trip| &trip.unreachable) {
+            state.nodes.touch(id.as_str());
+        }
         after.revision = before.revision.next();
         state.breakers.insert(key, Arc::new(after.clone()));
     }

@@ -69,11 +69,8 @@ pub(crate) fn start(
 
 fn find_check(state: &FleetState, proposal: &StartSweep) -> Result<ActiveCheck, Refusal> {
     let pool = shared::pool(state, &proposal.pool)?;
-    if pool.paused {
-        let name = &pool.name;
-        return Err(Refusal::precondition(format!(
-            "pool {name} is paused; run `navarch pool resume {name}` first"
-        )));
+    if let Some(pause) = state.pause_of(pool.name.as_str()) {
+        return Err(Refusal::precondition(pause.refusal()));
     }
     let checks = state.pool_spec(&proposal.pool).map_or(&[][..], |spec| &spec.active_checks);
     let names = || checks.iter().map(|one| one.name.as_str()).collect::<Vec<_>>().join(", ");

@@ -5,7 +5,7 @@ use navarch_proto::{
     fleet::{Accepted, ApplyFleetSpec, FleetSpec, PoolSpec},
 };
 
-use super::{retirement, spec_check};
+use super::{ownership, retirement, spec_check};
 use crate::{
     access::apply::user_sessions,
     config::{
@@ -17,7 +17,7 @@ use crate::{
     instance::apply::{instances, launch_failures},
     limits::MAX_REASON_BYTES,
     outcome::Refusal,
-    pool::{apply::record_pool_demand, cooldown::Cooldown, model::Pool},
+    pool::{apply::record_pool_demand, cooldown::Cooldown, mode::Mode, model::Pool},
     scheduler::apply::record_scheduler_nodes,
     state::FleetState,
     text::stored,
@@ -47,6 +47,7 @@ pub(crate) fn apply(
     spec.providers.sort_by(|left, right| left.name.cmp(&right.name));
     spec.pools.sort_by(|left, right| left.name.cmp(&right.name));
     spec_check::check(&spec, state.level())?;
+    ownership::check(state, &spec)?;
     let spec = retirement::with_retiring(state, spec, proposal.force, context.now)?;
     spec_check::check_size(&spec)?;
     let mut pools = checked_pools(state, &spec, context)?;
@@ -68,6 +69,7 @@ pub(crate) fn apply(
         }
         user_sessions::end_outdated(state, context, &spec);
         cancel_replacements(state, context, &before, &spec);
+        ownership::close_removed(state, &before, &spec);
         state.remember_machine_settings(&spec);
         if before.policy_yaml != spec.policy_yaml {
             state.policy_revision += 1;
@@ -86,6 +88,7 @@ pub(crate) fn apply(
         let info = ConfigRevision { applied_at, actor, reason, changes, revision: 0 };
         state.remember_spec(info, context.request_id);
         record_scheduler_nodes::forget_unchecked(state, context);
+        ownership::follow(state, context, &before);
     }
     Ok(Accepted { revision: state.spec_revision, ..Accepted::default() })
 }
@@ -122,12 +125,20 @@ fn is_changed(before: &PoolSpec, after: &PoolSpec) -> bool {
     before != after && !(before.retiring && after.retiring)
 }
 
+/// Returns the reason for a new pool's target. An external pool has no target, and shows its mode.
+fn first_reason(spec: &PoolSpec) -> Arc<str> {
+    match spec.external {
+        Some(_) => Arc::from(format!("external pool in {} mode", Mode::of(spec))),
+        None => Arc::from("its minimum"),
+    }
+}
+
 fn new_pool(spec: &PoolSpec) -> Result<Arc<Pool>, Refusal> {
     Ok(Arc::new(Pool {
         name: PoolName::new(&spec.name)?,
         target: spec.min_nodes,
         revision: Revision(1),
-        reason: Arc::from("its minimum"),
+        reason: first_reason(spec),
         held_reason: Arc::default(),
         replacement_held: Arc::default(),
         scale_down_held: Arc::default(),
@@ -135,6 +146,7 @@ fn new_pool(spec: &PoolSpec) -> Result<Arc<Pool>, Refusal> {
         shapes: None,
         spare_totals: None,
         check_gpu_ms: 0,
+        external: None,
         jobs_counted_ms: 0,
         paused: false,
         paused_until: None,
@@ -159,6 +171,19 @@ fn changed_pool(
     level: u32,
 ) -> Arc<Pool> {
     let revision = pool.revision.next();
+    if spec.external.is_some() || known.is_some_and(|known| known.external.is_some()) {
+        return Arc::new(Pool {
+            target: spec.min_nodes,
+            reason: first_reason(spec),
+            revision,
+            decision: None,
+            hold_until: None,
+            cooldown: Cooldown::default(),
+            launch_failures: Vec::new(),
+            grown_to: 0,
+            ..pool.clone()
+        });
+    }
     if spec.retiring {
         let reason = Arc::from(format!("{} removed it from the configuration", context.actor));
         // The pool is unpaused so that its removal can proceed. An operator may pause it again.
@@ -282,6 +307,8 @@ fn emit_pool_events(
     for pool in &after.pools {
         let subject = Subject::Pool(&pool.name);
         match find_pool(before, &pool.name) {
+            None if pool.external.is_some() => context
+                .emit(Event::new(EventKind::PoolCreated, subject).reason(&first_reason(pool))),
             None => context.emit(
                 Event::new(EventKind::PoolCreated, subject)
                     .change("target", "", pool.min_nodes)
@@ -291,8 +318,11 @@ fn emit_pool_events(
             Some(known) if is_changed(known, pool) => {
                 let target = state.pools.get(pool.name.as_str()).map_or(0, |pool| pool.target);
                 if pool.retiring {
-                    let event = Event::new(EventKind::PoolRetiring, subject)
-                        .reason(wording!(state.level(), retirement_began()));
+                    let reason = match pool.external {
+                        Some(_) => "removed from the configuration; its machines keep running",
+                        None => wording!(state.level(), retirement_began()),
+                    };
+                    let event = Event::new(EventKind::PoolRetiring, subject).reason(reason);
                     context.emit(event.change("target", target, 0));
                     continue;
                 }
@@ -303,6 +333,7 @@ fn emit_pool_events(
                         .change("min_nodes", known.min_nodes, pool.min_nodes)
                         .change("max_nodes", known.max_nodes, pool.max_nodes)
                         .change("instance_type", &known.instance_type, &pool.instance_type)
+                        .change("mode", Mode::of(known), Mode::of(pool))
                         .change("strategy", &known.strategy, &pool.strategy),
                 );
             }

@@ -56,10 +56,11 @@ fn retiring_pool(
     force: bool,
 ) -> Result<Option<PoolSpec>, Refusal> {
     let occupancy = state.instances.counts(&pool.name).occupancy();
-    if occupancy == 0 {
+    // An external pool stays for its nodes, whose mode would rise if they became standalone.
+    if state.member_count(&pool.name).unwrap_or(occupancy) == 0 {
         return Ok(None);
     }
-    if !pool.retiring && !force {
+    if !pool.retiring && !force && pool.external.is_none() {
         return Err(Refusal::precondition(wording!(
             state.level(),
             omitted_pool_has_instances(&pool.name, occupancy)
@@ -119,6 +120,17 @@ fn has_recent_machine(state: &FleetState, provider: &str, now: LogTime) -> bool 
             && one.state_since.plus_ms(grace_ms) > now
     };
     state.supports(Feature::ProviderRetirement) && state.instances.iter().any(is_late)
+}
+
+impl FleetState {
+    /// Returns why `wanted` needs `--force`, for each provider whose type, URL or project changes.
+    #[doc(hidden)]
+    pub fn changed_clouds(&self, wanted: &FleetSpec) -> Vec<String> {
+        let refusals = wanted.providers.iter().filter_map(|after| {
+            check_same_cloud(self, self.provider_spec(&after.name)?, after).err()
+        });
+        refusals.map(|refusal| refusal.rejection.message).collect()
+    }
 }
 
 /// Rejects a change of type, URL or project while the provider has machines, because they would

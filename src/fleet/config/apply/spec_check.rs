@@ -10,6 +10,7 @@ use crate::{
     ids::{PoolName, ProviderName},
     limits::{MAX_POOL_NODES, MAX_POOLS, MAX_PROVIDERS, MAX_SPEC_BYTES},
     outcome::Refusal,
+    pool::mode::Mode,
     wording::wording,
 };
 
@@ -97,6 +98,15 @@ fn check_pool(pool: &PoolSpec, spec: &FleetSpec, level: u32) -> Result<(), Refus
     let invalid = |why: &dyn Display| Err(Refusal::invalid(format!("pool {}: {why}", pool.name)));
     if pool.retiring {
         return Err(retiring_flag_error("pool", &pool.name));
+    }
+    if !pool.mode.is_empty() && Mode::named(&pool.mode).is_none() {
+        return invalid(&format_args!("mode is {:?}; use observe, cordon or repair", pool.mode));
+    }
+    if pool.external.is_some() {
+        if pool.providers.is_empty() && pool.min_nodes == 0 && pool.max_nodes == 0 {
+            return Ok(());
+        }
+        return invalid(&"an external pool launches nothing; remove its providers and size limits");
     }
     if pool.instance_type.is_empty() {
         return invalid(&"instance_type is missing");

@@ -41,6 +41,7 @@ fn required_mode(kind: &Kind) -> RequiredMode {
         | Kind::TerminateInstance(_)
         | Kind::RecordTermination(_)
         | Kind::RecordOrphan(_)
+        | Kind::RemoveNodes(_)
         // Pool removal must wait, because unrecorded machines may yet be adopted into the pool.
         | Kind::RemovePool(_)
         | Kind::RemoveProvider(_)
@@ -78,7 +79,7 @@ fn required_mode(kind: &Kind) -> RequiredMode {
         | Kind::KeepInstance(_)
         | Kind::RecordPoolMetrics(_)
         | Kind::ScalePool(_)
-        | Kind::PausePool(_)
+        | Kind::PausePool(_) | Kind::PauseFleet(_)
         | Kind::RetryPool(_)
         | Kind::CreateToken(_)
         | Kind::RotateToken(_)
@@ -93,7 +94,9 @@ fn required_mode(kind: &Kind) -> RequiredMode {
         | Kind::ClearRuleVerdicts(_)
         | Kind::RecordObserved(_)
         | Kind::RecordAlert(_)
+| Kind::RecordProblems(_)
         | Kind::RecordSchedulerNodes(_)
+        | Kind::RecordMembers(_)
         | Kind::HoldScaleDown(_)
         | Kind::RecordPoolDemand(_)
         | Kind::RecordBoot(_)
@@ -110,7 +113,8 @@ fn required_mode(kind: &Kind) -> RequiredMode {
         | Kind::RecordLocations(_)
         | Kind::RecordJobResults(_)
         | Kind::RecordJobs(_)
-        | Kind::ReopenDrain(_)
+        | Kind::ReopenDrain(_) | Kind::AnnotateIncident(_)
+        | Kind::RecordEvidence(_) | Kind::RecordSilence(_)
         | Kind::ChangeRollout(_)
         | Kind::RecordBackup(_) => RequiredMode::Any,
     }

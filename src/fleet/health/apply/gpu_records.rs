@@ -1,8 +1,8 @@
-//! Records GPU incidents, which follow a GPU across machines. Nothing is recorded at level 0.
+//! Records the entries of a GPU's history that belong to no outage. Nothing is recorded at level 0.
 
 use std::sync::Arc;
 
-use navarch_proto::api::{DecidingEvent, GpuIncidentKind, HealthEventType};
+use navarch_proto::api::{GpuIncidentKind, HealthEventType};
 
 use crate::{
     compat::feature::Feature,
@@ -16,10 +16,11 @@ use crate::{
     },
     operation::{
         repair_action::RepairAction,
-        repairs::{gpu_at, gpu_of, repaired_gpu},
+        repairs::{gpu_at, repaired_gpu},
     },
     state::FleetState,
     text::stored,
+    time::LogTime,
 };
 
 /// Records an incident for a GPU, with its node and description.
@@ -68,23 +69,11 @@ pub(super) fn record_faults(
 }
 
 /// Formats a fault as `xid 79`, or as its kind alone if it has no code.
-fn fault(kind: HealthEventType, code: u32) -> String {
+pub(crate) fn fault(kind: HealthEventType, code: u32) -> String {
     let name = kind.as_str_name();
     let name =
         name.strip_prefix("HEALTH_EVENT_TYPE_").unwrap_or(name).to_lowercase().replace('_', "-");
     if code == 0 { name } else { format!("{name} {code}") }
-}
-
-/// Records that a GPU made its node unhealthy.
-pub(crate) fn record_verdict_incident(
-    state: &mut FleetState,
-    context: &Context<'_>,
-    node: &Node,
-    event: Option<&DecidingEvent>,
-    reason: &str,
-) {
-    let gpu = state.gpu_record_key(node, gpu_of(node, event));
-    record_incident(state, context, &gpu, GpuIncidentKind::Unhealthy, node.id.as_str(), reason);
 }
 
 /// Records the result of a repair command, and returns the action and the GPU. Returns `None` for
@@ -108,12 +97,12 @@ pub(crate) fn record_repair(
 
 /// Records a move for each GPU whose last incident was on a different node.
 pub(crate) fn record_moves(state: &mut FleetState, context: &Context<'_>, id: &NodeId) {
-    if state.gpu_records.is_empty() {
+    if state.gpu_records.is_empty() && state.incidents.is_empty() {
         return;
     }
     let Some(node) = state.nodes.get(id.as_str()).cloned() else { return };
     for gpu in node.inventory().gpus {
-        let last = state.gpu_records.get(&gpu.uuid).and_then(|record| record.incidents().last());
+        let last = state.gpu_history(&gpu.uuid, LogTime::default()).pop();
         let moved = last.is_some_and(|last| *last.node_id != *id.as_str());
         if moved && !state.nodes.is_gpu_shared(id, &gpu.uuid) {
             record_incident(state, context, &gpu.uuid, GpuIncidentKind::Moved, id.as_str(), "");

@@ -7,9 +7,8 @@ use navarch_proto::{
     fleet::{Observation, RecordVerdict},
 };
 
-use super::gpu_records;
 use crate::{
-    compat,
+    compat::{self, feature::Feature},
     event::{Context, Event, EventKind, Subject},
     health::{
         condition::{Condition, ConditionClass, ConditionSource},
@@ -39,14 +38,19 @@ pub(crate) fn record(
     let (id, now) = (node.id.as_str(), context.now);
     let observations = observations(proposal);
     let seen = observations.iter().take(2 * MAX_CONDITIONS);
-    let seen: Vec<Condition> =
-        seen.filter_map(|one| condition(one, proposal.lists_notices, now)).collect();
+    let seen = seen.filter_map(|one| condition(one, proposal.lists_notices, now));
+    let seen: Vec<Condition> = seen.map(|one| state.excused(node, one, now)).collect();
     let lists_checks = proposal.checks() != HealthStatus::Unknown
         || seen.iter().any(|one| one.source == ConditionSource::Check);
     let verdict = verdict(proposal, &seen, state, now);
     let seen: Vec<Condition> =
         seen.into_iter().map(|one| with_past(state, node, one, now)).collect();
     let follows_repair = follows_repair(state, node);
+    if lists_checks
+        && seen.iter().all(|one| one.class == ConditionClass::Advisory && !one.is_unknown)
+    {
+        drop_repaired_by_others(state, node);
+    }
     if let Some(facts) = &proposal.machine_facts {
         let facts = state.texts.share(cut(facts, machine_facts::MAX_BYTES));
         state.nodes.update(id, |record| record.machine_facts = facts);
@@ -77,6 +81,13 @@ pub(crate) fn record(
         });
         conclude(state, context, node);
     }
+}
+
+/// Ends the faults of earlier boots after a clear report, if Navarch may not repair the node itself.
+fn drop_repaired_by_others(state: &mut FleetState, node: &Node) {
+    let left = node.conditions().iter().filter(|one| !state.is_repaired_by_others(node, one));
+    let left = left.cloned().collect();
+    edit(state, node.id.as_str(), |lifecycle| lifecycle.conditions = left);
 }
 
 /// Returns whether a report shows the node as it is after its repair. After a host repair, the
@@ -156,9 +167,9 @@ fn conclude(state: &mut FleetState, context: &mut Context<'_>, before: &Node) {
     if let Some(fault) =
         fault.filter(|fault| !fault.in_maintenance && before.faults().next().is_none())
     {
-        if fault.source != ConditionSource::Scheduler {
+        if fault.source != ConditionSource::Scheduler && !state.supports(Feature::Incidents) {
             let event = fault.event.as_deref();
-            gpu_records::record_verdict_incident(state, context, &node, event, &fault.message);
+            compat::histories::record_verdict(state, context, &node, event, &fault.message);
         }
         launch_failures::record_node(state, context, &node, &fault.message);
     }

@@ -35,7 +35,7 @@ pub(super) fn target(state: &FleetState, proposal: &AdoptMachine) -> Result<u32,
         return Err(Refusal::precondition(reason));
     }
     let pool = shared::pool(state, &proposal.pool)?;
-    shared::check_not_retiring(state, &pool)?;
+    shared::check_resizable(state, &pool)?;
     check_unrecorded(state, &proposal.provider_ref)?;
     check_node(state, &proposal.provider_ref)?;
     target_with_one_more(state, &pool)

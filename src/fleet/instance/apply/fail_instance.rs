@@ -171,7 +171,11 @@ pub(crate) fn count_replacement(
     context: &Context<'_>,
     instance: &Instance,
 ) {
-    let Some(pool) = state.pools.get(instance.pool.as_str()) else { return };
+    count_in_pool(state, context, instance.pool.as_str());
+}
+
+pub(crate) fn count_in_pool(state: &mut FleetState, context: &Context<'_>, pool: &str) {
+    let Some(pool) = state.pools.get(pool) else { return };
     let mut counted = (**pool).clone();
     counted.replaced_at.retain(|at| at.plus_ms(HOUR_MS) > context.now);
     counted.replaced_at.push(context.now);

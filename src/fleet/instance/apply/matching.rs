@@ -142,8 +142,11 @@ pub(super) fn link(
         .change("pool", node.pool.as_ref().map_or("", PoolName::as_str), &pool);
     context.emit(event);
     let (level, now) = (state.level(), context.now);
+    let was_external = state.external_pool_of(node).is_some();
     state.nodes.update(node_id.as_str(), |node| {
         node.instance_id = Some(id);
+        node.awaits_preflight &= !was_external;
+        (node.selected_by, node.is_disputed) = Default::default();
         node.enter_pool(Some(pool), level, now);
     });
     state.instances.update(instance.id.as_str(), |instance| {

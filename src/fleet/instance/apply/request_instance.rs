@@ -35,7 +35,7 @@ pub(crate) fn apply(
         return Err(Refusal::already_exists(wording!(state.level(), duplicate_instance_id(id))));
     }
     let pool = shared::pool(state, &proposal.pool)?;
-    shared::check_not_retiring(state, &pool)?;
+    shared::check_resizable(state, &pool)?;
     check_request(state, &proposal)?;
     let provider = provider(state, &proposal, context)?;
     let replaces = replaced(state, &proposal, &pool.name)?;

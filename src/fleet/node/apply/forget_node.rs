@@ -1,8 +1,11 @@
-use navarch_proto::fleet::{Accepted, ForgetNode};
+use navarch_proto::fleet::{Accepted, ForgetNode, RemoveNodes};
 
 use crate::{
     event::{Context, Event, EventKind, Subject},
+    incident::apply::follow,
+    limits::MAX_REFRESHED,
     node::model::status_word,
+    operation::apply::hand_overs,
     outcome::Refusal,
     proposal::shared,
     state::FleetState,
@@ -24,7 +27,37 @@ pub(crate) fn apply(
             forget_of_managed_node(&node.id, instance)
         )));
     }
+    if node.hand_over().is_some() {
+        let reason = format!("{} forgot the node", context.actor);
+        hand_overs::end_with_removal(state, context, &node, &reason);
+    }
     remove(state, context, node.id.as_str(), "forgotten");
+    Ok(Accepted::default())
+}
+
+/// Removes the records of nodes whose machines their owner has removed.
+pub(crate) fn remove_all(
+    proposal: &RemoveNodes,
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+) -> Result<Accepted, Refusal> {
+    if proposal.nodes.len() > MAX_REFRESHED {
+        return Err(Refusal::invalid(format!(
+            "cannot remove {} nodes in one request; the limit is {MAX_REFRESHED}",
+            proposal.nodes.len()
+        )));
+    }
+    for entry in &proposal.nodes {
+        let Some(node) = state.nodes.get(&entry.node_id).cloned() else { continue };
+        if node.instance_id.is_none() && node.registered_at.as_ms() == entry.registered_ms {
+            hand_overs::end_with_removal(state, context, &node, &entry.reason);
+            if let Some(node) = state.nodes.get(&entry.node_id).cloned() {
+                state.end_spare(&node);
+            }
+            follow::retract(state, &entry.node_id);
+            remove(state, context, &entry.node_id, &entry.reason);
+        }
+    }
     Ok(Accepted::default())
 }
 

@@ -82,6 +82,7 @@ fn check_node(state: &FleetState, node: &Node) -> Result<(), Refusal> {
     if node.is_gone() {
         return Err(Refusal::precondition(format!("node {} is terminated", node.id)));
     }
+    state.check_not_observed(node)?;
     if state.commands.count_open(node.id.as_str()) >= MAX_OPEN_COMMANDS {
         return Err(Refusal::exhausted(wording!(state.level(), command_limit_reached(&node.id))));
     }

@@ -1,8 +1,8 @@
 use navarch_proto::fleet::{Accepted, RecordDigest};
 
 use crate::{
-    ids::NodeNumber, limits::MAX_DIGEST_NUMBERS, node::liveness::LastSeen, outcome::Refusal,
-    state::FleetState, time::LogTime, wording::wording,
+    ids::NodeNumber, incident::apply::follow, limits::MAX_DIGEST_NUMBERS, node::liveness::LastSeen,
+    outcome::Refusal, state::FleetState, time::LogTime, wording::wording,
 };
 
 const UNKNOWN_UTILIZATION: u8 = u8::MAX;
@@ -21,6 +21,7 @@ pub(crate) fn apply(proposal: &RecordDigest, state: &mut FleetState) -> Result<A
         let seen = LastSeen { at: at.minus_ms(u64::from(*age_ms)), utilization };
         state.nodes.record_heartbeat(NodeNumber(*number), seen, level);
     }
+    follow::touch_silent(state, proposal);
     Ok(Accepted::default())
 }
 

@@ -67,10 +67,11 @@ pub(crate) fn apply(
         .transpose()?;
     let instance = matching::find(state, &request, known.as_deref());
     check_instance(&id, instance.as_deref(), known.as_deref(), state.level())?;
+    let earlier = state.nodes.get(id.as_str()).filter(|node| !node.is_gone());
     let registration = Registration {
         gpu_count: u32::try_from(request.gpus.len()).unwrap_or(u32::MAX),
         has_location: label(&request, TOPOLOGY_LABEL).or(label(&request, NVLINK_LABEL)).is_some(),
-        inventory: take_inventory(&mut request),
+        inventory: take_inventory(&mut request, earlier.map(|node| node.inventory())),
         request,
         request_id: proposal.request_id,
         drops_secret: proposal.drops_secret,
@@ -145,10 +146,12 @@ struct Registration {
 }
 
 /// Removes the GPUs and metadata from the request and packs them.
-fn take_inventory(request: &mut RegisterNodeRequest) -> Vec<u8> {
+fn take_inventory(request: &mut RegisterNodeRequest, earlier: Option<NodeInventory>) -> Vec<u8> {
     let gpus = std::mem::take(&mut request.gpus);
     let metadata = request.metadata.take();
-    inventory::pack(NodeInventory { gpus, metadata, common: None })
+    let mut current = NodeInventory { gpus, metadata, ..NodeInventory::default() };
+    inventory::keep_identities(&mut current, earlier.unwrap_or_default());
+    inventory::pack(current)
 }
 
 fn create(
@@ -175,6 +178,7 @@ fn create(
         .change("pool", "", node.pool.as_ref().map_or("", PoolName::as_str))
         .change("status", "", "active");
     context.emit(event);
+    node.awaits_preflight = registration.instance.is_none() && state.checks_new_member(&node);
     let (id, accepted) = (node.id.clone(), shared::accepted_of(&node));
     state.nodes.insert(node);
     join_token::use_once(state, context);
@@ -210,6 +214,10 @@ fn refresh(
         after.pool.clone_from(&before.pool);
         after.pool_since = before.pool_since;
     }
+    if after.pool != before.pool && state.external_pool_of(before).is_some() {
+        state.end_spare(before);
+        (after.spare_since, after.awaits_preflight) = (None, false);
+    }
     state.nodes.update(before.id.as_str(), |node| *node = after);
     if let Some(instance) = registration.instance
         && before.instance_id.as_ref() != Some(&instance.id)
@@ -238,6 +246,8 @@ fn blank(id: NodeId, number: NodeNumber) -> Node {
         pool: None,
         pool_since: LogTime::default(),
         keeps_pool: false,
+        selected_by: Arc::default(),
+        is_disputed: false,
         instance_id: None,
         incarnation: 0,
         revision: Revision(1),
@@ -291,7 +301,10 @@ fn fill(
     if *node.inventory != *registration.inventory {
         node.inventory = Arc::from(registration.inventory.as_slice());
     }
-    node.enter_pool(registration.pool.clone(), state.level(), context.now);
+    // The leader moves a selected node, because its agent may now name a second pool.
+    if (node.selected_by.is_empty() && !node.is_disputed) || registration.keeps_pool {
+        node.enter_pool(registration.pool.clone(), state.level(), context.now);
+    }
     node.incarnation = node.incarnation.saturating_add(1);
     node.earlier_requests = node.earlier_requests.and(&node.last_request_id, context.now);
     node.registered_at = context.now;
@@ -347,7 +360,16 @@ fn check(request: &RegisterNodeRequest) -> Result<(), Refusal> {
 }
 
 fn check_gpu(gpu: &GpuInfo) -> Result<(), Refusal> {
-    let texts = [&gpu.uuid, &gpu.name, &gpu.pci_bus_id, &gpu.driver_version, &gpu.cuda_version];
+    let texts = [
+        &gpu.uuid,
+        &gpu.name,
+        &gpu.pci_bus_id,
+        &gpu.driver_version,
+        &gpu.cuda_version,
+        &gpu.serial_number,
+        &gpu.board_part_number,
+        &gpu.inforom_version,
+    ];
     match texts.iter().find(|text| text.len() > MAX_ID_BYTES) {
         None => Ok(()),
         Some(text) => Err(Refusal::invalid(format!(

@@ -34,7 +34,7 @@ use crate::{
 const REFUSED_PAUSE_MS: u64 = 60_000;
 /// An administrator's cordon in the scheduler is seen only at the next poll, so a fault reported up
 /// to this long (one minute) earlier may have been caused by the maintenance.
-const SCHEDULER_LAG_MS: u64 = 60_000;
+pub(crate) const SCHEDULER_LAG_MS: u64 = 60_000;
 
 /// Cordons a node. This cancels an operator's drain, leaving the remaining work in place.
 pub(crate) fn cordon(
@@ -44,6 +44,7 @@ pub(crate) fn cordon(
 ) -> Result<Accepted, Refusal> {
     let node = shared::node(state, &proposal.node_id)?;
     scheduling::next_administrative(&node, SchedulingStep::Cordon, state.level())?;
+    state.check_not_observed(&node)?;
     let CordonNode { reason, command_id, parameters, until_ms, .. } = proposal;
     if let Some(hold) = node.operator_hold().filter(|hold| until_ms > 0 && hold.until.is_none()) {
         return Err(Refusal::precondition(format!(
@@ -77,6 +78,7 @@ pub(crate) fn drain(
 ) -> Result<Accepted, Refusal> {
     let node = shared::node(state, &proposal.node_id)?;
     scheduling::next_administrative(&node, SchedulingStep::Cordon, state.level())?;
+    state.check_not_observed(&node)?;
     let DrainNode { reason, command_id, parameters, deadline_ms, .. } = proposal;
     let command = command_records::completed_command(
         state,

@@ -16,7 +16,7 @@ use crate::{
         projection::Projection,
         transition::Transition,
     },
-    pool::apply::spares,
+    pool::{apply::spares, mode::Mode},
     state::FleetState,
     text::stored,
 };
@@ -126,6 +126,12 @@ pub(crate) fn settle_from(
     {
         state.end_spare(&node);
         state.nodes.update(id, |record| record.spare_before_drain = node.operator_hold().is_none());
+    }
+    if let Some(one) = state.restriction(&node).filter(|_| state.mode_of(&node) == Mode::Observe) {
+        if note.kind.is_none() {
+            note.reason = one.to_string();
+        }
+        state.end_spare(&node);
     }
     publish(state, context, before, note);
 }

@@ -2,6 +2,7 @@
 
 pub(crate) mod accept_drain;
 pub(crate) mod finish_drain;
+pub(crate) mod hand_overs;
 pub(crate) mod holds;
 pub(crate) mod lifecycle;
 pub(crate) mod operations;

@@ -36,6 +36,9 @@ pub(crate) fn create(
     node: &Node,
     need: Need,
 ) -> OperationId {
+    let is_orphan = need.cause == Cause::Orphan;
+    let goal = if is_orphan { need.goal } else { state.goal_for(node, need.goal) };
+    let need = Need { goal, ..need };
     state.last_operation += 1;
     let (id, now, earlier) = (OperationId(state.last_operation), context.now, node.operation());
     if earlier.is_some() {
@@ -121,6 +124,8 @@ pub(crate) fn finish(
         && match operation.cause {
             // A failed manual repair cordons an otherwise healthy node, to keep work off it.
             Cause::Operator => node.broken_since().is_none(),
+            // A machine that was in use before may fail only because the check is wrong.
+            Cause::Preflight => state.external_pool_of(&node).is_some(),
             // If a rollout fails after changing the machine, the node is cordoned, not replaced.
             Cause::Planned => operation.has_acted(),
             _ => false,
@@ -143,7 +148,8 @@ pub(crate) fn finish(
         // evict the repairs. Their results are stored with their batch of checks (the sweep).
         Cause::Check => return,
         Cause::Fault | Cause::Unreachable | Cause::Operator if operation.has_tried_repair() => {
-            state.nodes.update(id, |node| node.count_repair(operation.cause, context.now));
+            let level = state.level;
+            state.nodes.update(id, |node| node.note_repair(operation.cause, level, context.now));
         }
         _ => {}
     }

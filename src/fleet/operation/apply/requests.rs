@@ -92,6 +92,40 @@ fn find(state: &FleetState, id: u64) -> Result<(Operation, Arc<Node>), Refusal> 
     Ok((operation.clone(), shared::node(state, operation.node_id.as_str())?))
 }
 
+/// Returns why an operation cannot be canceled.
+fn cancel_obstacle(
+    state: &FleetState,
+    node: &Node,
+    operation: &Operation,
+    by_operator: bool,
+) -> Option<String> {
+    let node_id = &node.id;
+    match operation.cause {
+        _ if operation.finished_at.is_some() => {
+            Some(format!("the operation has already ended as {}", operation.state))
+        }
+        _ if state.is_leaving(node) => Some("the machine is already being terminated".to_owned()),
+        _ if operation.is_bound_to_owner() => Some(format!(
+            "the request to the machine's owner cannot be undone; if the owner will not act, run \
+             `navarch uncordon {node_id}`"
+        )),
+        _ if state.is_irreversible(operation) => {
+            Some("the request to the provider cannot be undone".to_owned())
+        }
+        Cause::ScaleDown
+            if node.pool.as_ref().is_some_and(|pool| state.is_retiring(pool.as_str())) =>
+        {
+            Some("its pool is being removed; pause or re-add it to stop that".to_owned())
+                .filter(|_| by_operator)
+        }
+        Cause::Interruption => Some(format!(
+            "the cloud will interrupt the machine anyway; to ignore the notice, run \
+             `navarch uncordon {node_id}`"
+        )),
+        _ => None,
+    }
+}
+
 pub(crate) fn cancel(
     proposal: &CancelOperation,
     state: &mut FleetState,
@@ -99,32 +133,16 @@ pub(crate) fn cancel(
 ) -> Result<Accepted, Refusal> {
     let (operation, node) = find(state, proposal.operation_id)?;
     let (id, node_id) = (operation.id, node.id.as_str());
-    let obstacle = match operation.cause {
-        _ if operation.finished_at.is_some() => {
-            Some(format!("the operation has already ended as {}", operation.state))
-        }
-        _ if state.is_leaving(&node) => Some("the machine is already being terminated".to_owned()),
-        _ if state.is_irreversible(&operation) => {
-            Some("the request to the provider cannot be undone".to_owned())
-        }
-        Cause::ScaleDown
-            if node.pool.as_ref().is_some_and(|pool| state.is_retiring(pool.as_str())) =>
-        {
-            Some("its pool is being removed; pause or re-add it to stop that".to_owned())
-                .filter(|_| proposal.by_operator)
-        }
-        Cause::Interruption => Some(format!(
-            "the cloud will interrupt the machine anyway; to ignore the notice, run \
-             `navarch uncordon {node_id}`"
-        )),
-        _ => None,
-    };
-    if let Some(obstacle) = obstacle {
+    if let Some(obstacle) = cancel_obstacle(state, &node, &operation, proposal.by_operator) {
         return Err(if proposal.by_operator {
             Refusal::precondition(obstacle)
         } else {
             Refusal::stale(obstacle)
         });
+    }
+    // An operator's cancellation cordons the node.
+    if proposal.by_operator {
+        state.check_not_observed(&node)?;
     }
     let reason = match (proposal.by_operator, proposal.reason.as_str()) {
         (true, "") => format!("{} canceled operation {id}", context.actor),
@@ -155,11 +173,16 @@ pub(crate) fn cancel(
 }
 
 /// Cancels the operations of a restored snapshot. Their nodes may have returned to service since,
-/// so their drains cannot be trusted. Conditions that remain start new operations.
+/// so their drains cannot be trusted. Conditions that remain start new operations. A hand-over that
+/// the owner has accepted continues, because none of its remaining steps can end work.
 pub(crate) fn cancel_restored(state: &mut FleetState, context: &mut Context<'_>) {
     let reason = "the fleet was restored from a snapshot";
     sweeps::cancel_restored(state, context, reason);
-    let nodes = state.operations().map(|(node, _)| node).filter(|node| !state.is_leaving(node));
+    let nodes = state.operations().filter_map(|(node, operation)| {
+        let is_handed_over =
+            operation.hand_over.is_some() && operation.step() != Some(Step::HandOver);
+        (!is_handed_over && !state.is_leaving(node)).then_some(node)
+    });
     for node in nodes.cloned().collect::<Vec<_>>() {
         let reason = reason.to_owned();
         operations::finish(state, context, node.id.as_str(), OperationState::Canceled, &reason);

@@ -5,6 +5,7 @@ use std::{collections::BTreeSet, sync::Arc};
 use navarch_proto::api::GpuIncidentKind;
 
 use super::{
+    hand_overs,
     lifecycle::{edit, edit_operation},
     operations::event,
 };
@@ -15,6 +16,7 @@ use crate::{
         apply::gpu_records,
         condition::{Condition, ConditionClass, ConditionSource},
     },
+    incident::apply::repairs,
     limits::{MAX_FINISHED_STEPS, MAX_REASON_BYTES},
     node::{
         command::{CommandState, NodeCommand},
@@ -96,7 +98,8 @@ impl CommandEnd<'_> {
     ) -> Option<(RepairAction, Arc<str>)> {
         let is_planned = node.operation().is_some_and(|one| one.cause == Cause::Planned);
         let action = self.command.repair().filter(|_| !is_planned)?;
-        let kind = match self.result(state, node)? {
+        let result = self.result(state, node)?;
+        let kind = match result {
             StepResult::Succeeded => GpuIncidentKind::Repaired,
             _ if self.command.is_by_provider() && action == RepairAction::Reboot => return None,
             _ => GpuIncidentKind::RepairFailed,
@@ -104,7 +107,8 @@ impl CommandEnd<'_> {
         let key =
             |fault: &Condition| state.gpu_record_key(node, gpu_of(node, fault.event.as_deref()));
         let gpus: BTreeSet<Arc<str>> = node.faults().map(key).collect();
-        for gpu in &gpus {
+        let is_in_incident = repairs::record(state, node, result, &gpus);
+        for gpu in gpus.iter().filter(|_| !is_in_incident) {
             gpu_records::record_incident(
                 state,
                 context,
@@ -156,10 +160,12 @@ pub(crate) fn conclude(
     let (id, now) = (node.id.as_str(), context.now);
     let finished = event(EventKind::OperationStepFinished, operation, message);
     context.emit(finished.change("step", "", step).change("result", "", result));
+    repairs::record(state, node, result, &BTreeSet::new());
     // A lost node whose agent reported this failure is alive, so it gets time to send a heartbeat.
     let is_just_back =
         node.is_lost() && result == StepResult::Failed && context.actor.starts_with("agent");
     let retry_at = is_just_back.then(|| now.plus_ms(state.settings.heartbeat_timeout_ms));
+    let is_external = state.external_pool_of(node).is_some();
     edit(state, id, |lifecycle| {
         remember(lifecycle, step, result, now);
         let Some(operation) = &mut lifecycle.operation else { return };
@@ -176,7 +182,7 @@ pub(crate) fn conclude(
             (Step::LaunchReplacement, StepResult::Skipped) | (_, StepResult::Succeeded) => {
                 operation.plan.split_off(1)
             }
-            (Step::Preflight, _) => vec![Step::Terminate],
+            (Step::Preflight, _) if !is_external => vec![Step::Terminate],
             _ => Vec::new(),
         };
         operation.retry_at = retry_at;
@@ -185,9 +191,10 @@ pub(crate) fn conclude(
         operation.begin_step(now);
         operation.is_confirmed = has_report;
     });
-    if (step, result) == (Step::Preflight, StepResult::Succeeded) {
+    if step == Step::Preflight && (result == StepResult::Succeeded || is_external) {
         state.nodes.update(id, |record| record.awaits_preflight = false);
     }
+    hand_overs::follow_step(state, context, node, result);
     let next = state.nodes.get(id).and_then(|node| node.operation()?.step());
     if next == Some(Step::Verify) && state.supports(Feature::Serving) {
         await_scheduler(state, context, node, operation.cause);
@@ -197,8 +204,10 @@ pub(crate) fn conclude(
 /// Discards what the scheduler reported about a node before its machine was changed, so that the
 /// verification relies on a later poll.
 fn await_scheduler(state: &mut FleetState, context: &Context<'_>, node: &Node, cause: Cause) {
-    // An automatic repair keeps a scheduler fault, which records the repairs that did not help.
-    if node.unusable_for_good().is_some() && !matches!(cause, Cause::Planned | Cause::Operator) {
+    // A restart after a loss or an interruption is no reason to reconsider a verdict.
+    if node.unusable_for_good().is_some()
+        && !matches!(cause, Cause::Planned | Cause::Operator | Cause::Fault)
+    {
         return;
     }
     let id = node.id.as_str();
@@ -237,6 +246,19 @@ fn remember(lifecycle: &mut Lifecycle, step: Step, result: StepResult, now: LogT
     for condition in lifecycle.conditions.iter_mut().filter(|one| was_tried && is_covered(one)) {
         condition.tried = condition.tried.max(Some(action));
     }
+}
+
+/// Gives up a GPU reset that keeps being refused, so that the operation plans a reboot.
+pub(super) fn skip_reset(
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+    node: &Node,
+    reason: &str,
+) {
+    conclude(state, context, node, StepResult::Skipped, reason);
+    edit(state, node.id.as_str(), |lifecycle| {
+        remember(lifecycle, Step::ResetGpu, StepResult::Failed, context.now);
+    });
 }
 
 /// Schedules the retry of a step that could not run, after at least `least_pause_ms`.

@@ -1,13 +1,14 @@
 //! Starts the steps of operations. This is the only code that drains a node, sends a repair command
 //! or terminates a working machine on Navarch's own initiative.
 
-use std::sync::Arc;
+use std::{collections::BTreeSet, sync::Arc};
 
 use navarch_proto::fleet::{Accepted, AdvanceOperation, FailureKind, advance_operation::Change};
 
 use super::{
+    hand_overs,
     lifecycle::{Note, edit_operation, settle_from},
-    operations::event,
+    operations::{event, finish},
     results, stale_drains,
     step_commands::send,
 };
@@ -19,6 +20,7 @@ use crate::{
         condition::{Condition, ConditionSource},
         model::GPU_DRIVER_CHECK,
     },
+    incident::apply::repairs,
     instance::{
         apply::{fail_instance, launch_failures, terminate_instance},
         model::Instance,
@@ -28,7 +30,7 @@ use crate::{
     operation::{
         gate::Permit,
         hold::DrainRequest,
-        model::{Cause, Operation, Step, StepResult},
+        model::{Cause, Operation, OperationState, Step, StepResult},
         repairs::gpu_of,
     },
     outcome::Refusal,
@@ -49,17 +51,7 @@ pub(crate) fn advance(
     let (operation, step) = current(state, context, &node, proposal)?;
     match proposal.change() {
         Change::Start if operation.started_at.is_none() => {
-            let permit = state.gate(context.now).check(&node, step, proposal.witness());
-            let permit = permit.map_err(|denial| Refusal::stale(denial.reason))?;
-            if step.ends_work() {
-                require_fresh(state, context, proposal)?;
-            }
-            match has_stale_idle_report(state, context, &node, operation) {
-                true => edit_operation(state, node.id.as_str(), |one| {
-                    one.plan.insert(0, Step::AwaitIdle)
-                }),
-                false => start(state, context, &node, (step, proposal), &permit)?,
-            }
+            start_if_allowed(proposal, state, context, &node, operation, step)?;
         }
         Change::Skip
             if matches!(step, Step::LaunchReplacement | Step::Restart | Step::RepairHost) =>
@@ -68,6 +60,14 @@ pub(crate) fn advance(
                 commands::cancel(state, context, command.as_str(), &proposal.reason);
             }
             results::conclude(state, context, &node, StepResult::Skipped, &proposal.reason);
+        }
+        Change::Skip if step == Step::Preflight && state.external_pool_of(&node).is_some() => {
+            let (id, end) = (node.id.as_str(), OperationState::Canceled);
+            state.nodes.update(id, |record| record.awaits_preflight = false);
+            finish(state, context, id, end, &proposal.reason);
+        }
+        Change::Skip if state.may_skip_reset(&node) => {
+            results::skip_reset(state, context, &node, &proposal.reason);
         }
         // The drain stops waiting for work that the operation may end. The node is not drained.
         Change::Skip
@@ -80,6 +80,9 @@ pub(crate) fn advance(
                 return Err(Refusal::stale(format!("{} may not end work yet", operation.id)));
             }
             results::conclude(state, context, &node, StepResult::Succeeded, &proposal.reason);
+        }
+        Change::Confirm | Change::Refuse | Change::Postpone if operation.hand_over.is_some() => {
+            hand_overs::record_response(proposal, state, context, &node)?;
         }
         Change::Confirm if operation.command.is_some() => {
             edit_operation(state, node.id.as_str(), |operation| operation.is_confirmed = true);
@@ -94,6 +97,26 @@ pub(crate) fn advance(
     }
     settle_from(state, context, &node, Note::default());
     Ok(shared::accepted_node(state, node.id.as_str()))
+}
+
+fn start_if_allowed(
+    proposal: &AdvanceOperation,
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+    node: &Node,
+    operation: &Operation,
+    step: Step,
+) -> Result<(), Refusal> {
+    let permit = state.gate(context.now).check(node, step, proposal.witness());
+    let permit = permit.map_err(|denial| Refusal::stale(denial.reason))?;
+    if step.ends_work() {
+        require_fresh(state, context, proposal)?;
+    }
+    match has_stale_idle_report(state, context, node, operation) {
+        true => edit_operation(state, node.id.as_str(), |one| one.plan.insert(0, Step::AwaitIdle)),
+        false => start(state, context, node, (step, proposal), &permit)?,
+    }
+    Ok(())
 }
 
 /// Rejects a proposal that took so long to commit that its observation is outdated.
@@ -177,7 +200,12 @@ fn start(
             terminate(state, context, node, &instance, permit);
             jobs::note_termination(state, node, proposal.witness());
         }
-        Step::LaunchReplacement | Step::AwaitCloud | Step::Verify | Step::Check => {
+        Step::HandOver => hand_overs::start(proposal, state, node, permit)?,
+        Step::LaunchReplacement
+        | Step::AwaitCloud
+        | Step::AwaitOwner
+        | Step::Verify
+        | Step::Check => {
             return Err(Refusal::invalid(format!("step {step} cannot be started directly")));
         }
     }
@@ -201,6 +229,7 @@ fn terminate(
     permit: &Permit,
 ) {
     let Some(operation) = node.operation() else { return };
+    repairs::record(state, node, StepResult::Succeeded, &BTreeSet::new());
     let is_faulty = node.faults().next().is_some();
     let failed_check = operation.done.last().filter(|_| operation.cause == Cause::Preflight);
     let reason = match failed_check {

@@ -31,9 +31,9 @@ named_enum! {
     GateRule {
         /// The fleet awaits review after a restore, or another replica group has taken it over.
         Suspended = "suspended",
-        /// The machine's provider is in observe (read-only) mode.
+        /// The mode of the node's pool or provider does not allow the step.
         Observe = "observe",
-        /// The pool is paused.
+        /// The pool or the whole fleet is paused.
         Pause = "pause",
         /// An operator has the node in maintenance, or ended the maintenance very recently.
         Maintenance = "maintenance",
@@ -53,6 +53,8 @@ named_enum! {
         NotDrained = "not-drained",
         /// The node may have work, which the operation may not end yet.
         Witness = "witness",
+        /// The agent is collecting the evidence of a fault, which the step would destroy.
+        Evidence = "evidence",
     }
 }
 
@@ -123,7 +125,7 @@ impl FleetState {
         Gate { fleet: self, now, usage: BTreeMap::new(), loads: BTreeMap::new(), turns: 0 }
     }
 
-    /// Returns the reason if observe mode, a paused pool or an open circuit breaker stops the
+    /// Returns the reason if observe mode, a pause or an open circuit breaker stops the
     /// node's operation. Even a step that has already started must then not kill jobs.
     #[doc(hidden)]
     pub fn stop_reason(&self, node: &Node, now: LogTime) -> Option<String> {
@@ -161,13 +163,9 @@ impl FleetState {
         evaluate(&Request { fleet: self, now, node, operation, step, witness, usage, planned })
     }
 
-    /// Returns whether the instance's provider is in observe mode.
+    /// Returns whether the mode of the instance's pool or provider forbids changing its machine.
     pub fn is_observed(&self, instance: &Instance) -> bool {
-        self.observes(instance.provider.as_str())
-    }
-
-    pub(crate) fn observes(&self, provider: &str) -> bool {
-        self.provider_spec(provider).is_some_and(navarch_proto::fleet::ProviderSpec::observes)
+        self.instance_restriction(instance).is_some()
     }
 }
 
@@ -216,9 +214,9 @@ impl<'a> Gate<'a> {
         if !self.fleet.supports(Feature::Operations) || !instance.is_live() {
             return Ok(Permit(()));
         }
-        rules::observed(self.fleet, instance.provider.as_str()).map_or(Ok(()), Err)?;
-        let pool = self.fleet.pool(instance.pool.as_str()).filter(|_| !by_operator);
-        pool.and_then(|pool| rules::paused(pool)).map_or(Ok(()), Err)?;
+        rules::restricted(self.fleet.instance_restriction(instance)).map_or(Ok(()), Err)?;
+        let pause = self.fleet.pause_of(instance.pool.as_str()).filter(|_| !by_operator);
+        pause.and_then(rules::paused).map_or(Ok(()), Err)?;
         let node = self.fleet.node_of_instance(instance.id.as_str());
         let denial = node.filter(|node| !by_operator && !node.is_gone()).and_then(|node| {
             let reason = format!("node {} is on the machine and may be running jobs", node.id);
@@ -233,7 +231,7 @@ impl<'a> Gate<'a> {
     ///
     /// Fails with the rule that denies the provider call.
     pub fn check_call(&mut self, instance: &Instance, step: Step) -> Result<Permit, Denial> {
-        rules::observed(self.fleet, instance.provider.as_str()).map_or(Ok(()), Err)?;
+        rules::restricted(self.fleet.instance_restriction(instance)).map_or(Ok(()), Err)?;
         match self.fleet.node_of_instance(instance.id.as_str()) {
             _ if step == Step::Terminate && instance.state != InstanceState::Terminating => {
                 let reason = format!("instance {} is {}", instance.id, instance.state);

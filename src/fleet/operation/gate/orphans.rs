@@ -46,15 +46,17 @@ impl Gate<'_> {
     /// feature level.
     pub fn orphan_denial(&self, provider: &str, pool: &str, node: Option<&Node>) -> Option<Denial> {
         let (fleet, now) = (self.fleet, self.now);
-        if fleet.observes(provider) {
-            let reason = format!("provider {provider} is in observe mode");
+        let restriction = fleet.machine_restriction(pool, provider);
+        let restriction = restriction
+            .or_else(|| fleet.restriction(node.filter(|one| one.instance_id.is_none())?));
+        let is_external = node.is_some_and(|node| fleet.external_pool_of(node).is_some());
+        let external = is_external.then(|| "the machine belongs to an external pool".to_owned());
+        if let Some(reason) = restriction.map(|one| one.to_string()).or(external) {
             return Some(Denial { rule: GateRule::Observe, reason, until: None });
         }
-        let of_node = node.and_then(|node| Some(node.pool.as_ref()?.as_str()));
-        let mut pools = [pool].into_iter().chain(of_node).filter_map(|name| fleet.pool(name));
-        if let Some(pool) = pools.find(|pool| pool.paused) {
-            let reason = format!("pool {} is paused", pool.name);
-            return Some(Denial { rule: GateRule::Pause, reason, until: pool.paused_until });
+        if let Some(pause) = fleet.pause_of(pool).or_else(|| fleet.pause_of_node(node?)) {
+            let reason = pause.to_string();
+            return Some(Denial { rule: GateRule::Pause, reason, until: pause.until });
         }
         let of_node = node.and_then(|node| fleet.stopped_by(node, now));
         let (key, _) = of_node.or_else(|| fleet.pool_stopped_by(pool, now))?;

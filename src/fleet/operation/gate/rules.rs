@@ -8,8 +8,8 @@ use crate::{
     compat::{self, feature::Feature},
     health::condition::Condition,
     operation::model::{Cause, Step},
-    pool::model::Pool,
-    state::FleetState,
+    pause::model::Pause,
+    pool::mode::{Mode, Restriction},
     time::LogTime,
 };
 
@@ -33,26 +33,29 @@ pub(super) fn check(rule: GateRule, request: &Request<'_>) -> Option<Denial> {
         GateRule::Backoff => request.backoff(),
         GateRule::NotNear => request.not_near(),
         GateRule::Rollout => request.rollout_objection().map(|reason| (reason, None)),
-        GateRule::Budget => request.budget(),
+        GateRule::Budget => request.hand_over_budget().or_else(|| request.budget()),
         GateRule::Needed => request.needed(),
         GateRule::NotDrained => request.not_drained(),
         GateRule::Witness => request.witness(),
+        GateRule::Evidence => request.evidence(),
     }?;
     rule.deny(reason, until)
 }
 
-pub(super) fn observed(fleet: &FleetState, provider: &str) -> Option<Denial> {
-    let provider = fleet.observes(provider).then_some(provider)?;
-    let reason = format!(
-        "provider {provider} is in observe mode, in which Navarch launches, repairs and terminates \
-         nothing"
-    );
+pub(super) fn restricted(restriction: Option<Restriction<'_>>) -> Option<Denial> {
+    let reason = match restriction? {
+        provider @ Restriction::Provider(_) => {
+            format!("{provider}, in which Navarch launches, repairs and terminates nothing")
+        }
+        other => other.with_remedy(Mode::Repair),
+    };
     GateRule::Observe.deny(reason, None)
 }
 
-pub(super) fn paused(pool: &Pool) -> Option<Denial> {
-    let reason = pool.paused.then(|| format!("pool {} is paused", pool.name))?;
-    GateRule::Pause.deny(reason, pool.paused_until)
+pub(super) fn paused(pause: Pause<'_>) -> Option<Denial> {
+    // Older feature levels store the text for a paused pool, so that one cannot gain a remedy.
+    let reason = if pause.is_fleet_wide { pause.refusal() } else { pause.to_string() };
+    GateRule::Pause.deny(reason, pause.until)
 }
 
 fn objection(applies: bool, reason: &str) -> Option<Objection> {
@@ -73,7 +76,8 @@ impl Request<'_> {
         self.notice().and_then(Condition::near_at).is_some_and(|at| at <= self.now)
     }
 
-    /// Returns whether the step is a drain for an imminent interruption, which no rule may block.
+    /// Returns whether the step is a drain for an imminent interruption. Only a pool's observe mode
+    /// blocks that.
     fn is_urgent_drain(&self) -> bool {
         self.step == Step::Drain && self.is_near()
     }
@@ -85,17 +89,20 @@ impl Request<'_> {
     }
 
     fn observe(&self) -> Option<Objection> {
+        let Self { fleet, node, .. } = *self;
         // If the node's provider is unknown, any observe-only provider of its pool blocks repairs.
-        let pool = || self.fleet.spec_of(self.node).filter(|_| self.cause() == Cause::Fault);
-        let denial = match self.fleet.instance_of(self.node) {
-            Some(instance) => observed(self.fleet, instance.provider.as_str())?,
-            None => pool()?.providers.iter().find_map(|one| observed(self.fleet, &one.name))?,
-        };
-        (self.step != Step::Preflight && !self.is_urgent_drain()).then_some((denial.reason, None))
+        let restriction = fleet.restriction(node).or_else(|| {
+            let applies = self.cause() == Cause::Fault && fleet.instance_of(node).is_none();
+            let pool = fleet.spec_of(node).filter(|_| applies)?;
+            pool.providers.iter().find_map(|one| fleet.machine_restriction(&pool.name, &one.name))
+        });
+        let is_exempt = restriction?.mode() == Mode::Cordon
+            && (self.step == Step::Preflight || self.is_urgent_drain());
+        Some((restricted(restriction.filter(|_| !is_exempt))?.reason, None))
     }
 
     fn pause(&self) -> Option<Objection> {
-        let denial = paused(self.fleet.pool(self.node.pool.as_ref()?.as_str())?)?;
+        let denial = paused(self.fleet.pause_of_node(self.node)?)?;
         let is_exempt = self.step == Step::Preflight
             || (self.is_near() && self.step != Step::LaunchReplacement);
         (!is_exempt).then_some((denial.reason, denial.until))
@@ -177,6 +184,20 @@ impl Request<'_> {
         (self.step == Step::Drain && !is_unused).then(|| (reason.to_owned(), Some(near_at)))
     }
 
+    /// Limits automatic hand-overs, even if the operation began as a repair.
+    fn hand_over_budget(&self) -> Option<Objection> {
+        let is_limited = self.operation.goal == Step::HandOver
+            && self.operation.hand_over.is_none()
+            && matches!(self.cause(), Cause::Fault | Cause::Unreachable);
+        let usage = self.usage.filter(|_| is_limited)?;
+        let waiting = "disruption budget reached: too many machines are waiting for their owner; \
+                       see `health.replace_at_once_percent`";
+        let recent = "disruption budget reached: too many hand-overs in the last hour; see \
+                      `health.replace_per_hour_percent`";
+        objection(usage.with_owner == 0, waiting)
+            .or_else(|| objection(usage.hand_overs == 0, recent))
+    }
+
     fn budget(&self) -> Option<Objection> {
         let usage = self.usage.filter(|_| !self.fleet.has_begun(self.node, self.operation))?;
         let at_once = match self.cause() {
@@ -209,8 +230,19 @@ impl Request<'_> {
             true => self.operation.drain.is_some() && !self.operation.plan.contains(&Step::Drain),
             false => compat::gate::is_drained(self.node),
         };
-        let may_work = !is_drained && !self.node.is_lost() && !self.node.awaits_preflight;
+        let may_work = !is_drained && !self.node.is_lost() && !self.fleet.is_unused(self.node);
         objection(self.step.ends_work() && may_work, "the node is not drained")
+    }
+
+    fn evidence(&self) -> Option<Objection> {
+        let Self { fleet, node, now, .. } = *self;
+        let can_wait = self.step.ends_work()
+            && !self.operation.has_acted()
+            && !node.is_lost()
+            && !node.is_interruption_near(fleet.settings(), now);
+        let left_ms = can_wait.then(|| fleet.wanted_evidence(node, now))??.time_left_ms;
+        let reason = "waiting for the agent to collect the evidence of the fault";
+        (left_ms > 0).then(|| (reason.to_owned(), Some(now.plus_ms(left_ms))))
     }
 
     fn witness(&self) -> Option<Objection> {

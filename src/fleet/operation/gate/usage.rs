@@ -21,6 +21,11 @@ pub(super) struct Usage {
     /// other lost machines count against this limit.
     pub(super) lost_at_once: usize,
     pub(super) per_hour: usize,
+    /// How many more machines may be waiting for their owner. Hand-overs are counted apart from
+    /// repairs, so that a slow owner does not stop those.
+    pub(super) with_owner: usize,
+    /// How many more machines may be handed over within the hour.
+    pub(super) hand_overs: usize,
     /// The number of nodes that rollouts are working on. Rollouts use only the disruption budget
     /// that repairs leave over, so that they never delay a repair.
     pub(super) planned: usize,
@@ -41,7 +46,9 @@ impl Usage {
         let (spec, counts) = (fleet.pool_spec(name), fleet.pool_counts(name));
         let is_member =
             |node: &Node| node.pool.as_ref() == Some(&pool.name) && !fleet.is_leaving(node);
-        let standalone = if counts.records() as usize >= fleet.node_count_in_pool(name) {
+        let standalone = if let Some(members) = fleet.member_count(name) {
+            members as usize
+        } else if counts.records() as usize >= fleet.node_count_in_pool(name) {
             0
         } else {
             fleet.nodes_in_pool(name).filter(|one| one.instance_id.is_none()).count()
@@ -65,7 +72,9 @@ impl Usage {
         let mut usage = Self {
             at_once: at_once.saturating_sub(out),
             lost_at_once: at_once.saturating_sub(out),
-            per_hour: per_hour.saturating_sub(replaced),
+            per_hour: per_hour.saturating_sub(fleet.external_pool(name).map_or(replaced, |_| 0)),
+            with_owner: at_once,
+            hand_overs: per_hour.saturating_sub(replaced),
             planned: planned().count(),
             surplus: i64::from(counts.size()) - i64::from(wanted),
             faulty: 0,
@@ -81,7 +90,11 @@ impl Usage {
         self.faulty += usize::from(fleet.counted_fault_since(node, now).is_some());
         let Some(operation) = node.operation() else { return };
         self.surplus -= i64::from(fleet.leaves_unreplaced(node));
-        if uses_budget(fleet, node, operation, now) {
+        if operation.hand_over.is_some() {
+            let is_uncounted = operation.step() == Some(Step::HandOver);
+            self.with_owner = self.with_owner.saturating_sub(1);
+            self.hand_overs = self.hand_overs.saturating_sub(usize::from(is_uncounted));
+        } else if uses_budget(fleet, node, operation, now) {
             self.charge(operation.cause);
         }
     }
@@ -111,6 +124,7 @@ fn uses_budget(fleet: &FleetState, node: &Node, operation: &Operation, now: LogT
         | Cause::Check => false,
     };
     let is_stalled = operation.state == OperationState::Blocked
+        || operation.step() == Some(Step::HandOver)
         || (operation.cause != Cause::Operator && fleet.is_protected(node, now));
     is_counted && !is_long_repair && !is_stalled && fleet.has_begun(node, operation)
 }

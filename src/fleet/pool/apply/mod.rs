@@ -3,6 +3,7 @@
 pub(crate) mod hold_pool;
 pub(crate) mod hold_replacement;
 pub(crate) mod hold_scale_down;
+pub(crate) mod members;
 pub(crate) mod pause_pool;
 mod pool_holds;
 pub(crate) mod record_pool_demand;

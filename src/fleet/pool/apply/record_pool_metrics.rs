@@ -18,6 +18,7 @@ pub(crate) fn apply(
     context: &Context<'_>,
 ) -> Result<Accepted, Refusal> {
     let pool = shared::pool(state, &proposal.pool)?;
+    shared::check_not_external(state, &pool)?;
     let ttl_ms = check(proposal, state.level())?;
     let (at, until) = (context.now, context.now.plus_ms(ttl_ms));
     let before = state.pool_metrics.get(pool.name.as_str()).copied().unwrap_or_default();

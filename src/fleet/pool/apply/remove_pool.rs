@@ -22,7 +22,7 @@ pub(crate) fn apply(
     if !state.is_retiring(name) {
         return Err(Refusal::precondition(wording!(state.level(), pool_is_not_retiring(name))));
     }
-    let occupancy = state.instances.counts(name).occupancy();
+    let occupancy = state.member_count(name).unwrap_or(state.instances.counts(name).occupancy());
     if occupancy > 0 {
         return Err(Refusal::precondition(wording!(
             state.level(),
@@ -34,6 +34,7 @@ pub(crate) fn apply(
     let event = Event::new(EventKind::PoolRemoved, Subject::Pool(name))
         .reason(wording!(state.level(), retirement_finished()));
     context.emit(event);
+    state.bill_members(name);
     state.pools.remove(name);
     state.pool_metrics.remove(name);
     state.breakers.remove(&BreakerKey::pool(name));

@@ -20,6 +20,7 @@ pub(crate) fn apply(
     context: &mut Context<'_>,
 ) -> Result<Accepted, Refusal> {
     let pool = shared::pool(state, &proposal.pool)?;
+    shared::check_not_external(state, &pool)?;
     let served = match proposal.instance_id.as_str() {
         "" => None,
         id => Some(shared::instance(state, id)?.launch_place()),

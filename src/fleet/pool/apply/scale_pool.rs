@@ -59,7 +59,7 @@ impl FleetState {
 
 fn check(state: &FleetState, pool: &str, target: u32) -> Result<Arc<Pool>, Refusal> {
     let pool = shared::pool(state, pool)?;
-    shared::check_not_retiring(state, &pool)?;
+    shared::check_resizable(state, &pool)?;
     check_target(state, &pool, target)?;
     Ok(pool)
 }

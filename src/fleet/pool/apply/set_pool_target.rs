@@ -23,7 +23,7 @@ pub(crate) fn apply(
     let pool = shared::pool(state, &proposal.pool)?;
     let what = format!("pool {}", pool.name);
     shared::check_revision(&what, proposal.pool_revision, pool.revision)?;
-    shared::check_not_retiring(state, &pool)?;
+    shared::check_resizable(state, &pool)?;
     check_target(state, &pool, proposal.target)?;
     let spec = state.pool_spec(pool.name.as_str()).filter(|_| proposal.start_cooldown);
     let cooldown = spec.map_or(pool.cooldown, |spec| Cooldown::begin(spec, context.now));

@@ -9,10 +9,11 @@ use crate::{
     compat::feature::Feature,
     event::{Context, Event, EventKind, Subject},
     ids::PoolName,
-    instance::{model::Instance, state::InstanceState},
+    instance::model::Instance,
     node::{apply::scheduling, model::Node, scheduling_state::SchedulingState},
     operation::apply::lifecycle,
     outcome::Refusal,
+    pool::model::Pool,
     proposal::shared,
     state::FleetState,
     wording::wording,
@@ -42,8 +43,7 @@ pub(crate) fn reserve_if_surplus(
     let Some(node) = state.node(node_id).filter(|node| !node.wants_attention()).cloned() else {
         return false;
     };
-    let running = state.instance_of(&node).filter(|one| one.state == InstanceState::Running);
-    let pool = running.and_then(|instance| state.pool(instance.pool.as_str()));
+    let pool = pool_of_member(state, &node);
     let Some(pool) = pool.filter(|pool| state.should_become_spare(pool, &node)) else {
         return false;
     };
@@ -75,18 +75,18 @@ pub(crate) fn activate(
 ) -> Result<Accepted, Refusal> {
     let (node, pool) =
         (shared::node(state, &proposal.node_id)?, shared::pool(state, &proposal.pool)?);
-    let instance = state
-        .instance_of(&node)
-        .filter(|one| one.state == InstanceState::Running && !one.is_being_replaced());
-    let Some(instance) = instance.filter(|_| node.is_ready_spare()).cloned() else {
+    let instance = state.instance_of(&node).cloned();
+    let is_ready =
+        node.is_ready_spare() && instance.as_ref().is_none_or(|one| !one.is_being_replaced());
+    let Some(owner) = pool_of_member(state, &node).filter(|_| is_ready).cloned() else {
         return Err(Refusal::stale(format!("node {} is not a ready spare", node.id)));
     };
-    let vacancies = state.vacancies(&pool);
+    let (vacancies, (target, _)) = (state.vacancies(&pool), state.target_and_spares(&pool));
     let is_moved =
         vacancies == 0 && state.misplaced_spare(&pool).is_some_and(|one| one.id == node.id);
     let exchanged = match state.shared_spare(&pool) {
-        _ if instance.pool == pool.name && (vacancies > 0 || is_moved) => None,
-        Some((lender, exchanged)) if lender.name == instance.pool => exchanged.cloned(),
+        _ if owner.name == pool.name && (vacancies > 0 || is_moved) => None,
+        Some((lender, exchanged)) if lender.name == owner.name => exchanged.cloned(),
         _ => {
             return Err(Refusal::stale(format!(
                 "pool {} does not need spare {}",
@@ -97,7 +97,7 @@ pub(crate) fn activate(
     let reason = if is_moved {
         format!("pool {} needs its spare in another NVLink domain", pool.name)
     } else {
-        wording!(state.level(), spare_activated(&pool.name, pool.target - vacancies, pool.target))
+        wording!(state.level(), spare_activated(&pool.name, target - vacancies, target))
     };
     lifecycle::interrupt_check(state, context, &node, &reason);
     scheduling::set_administrative(
@@ -109,13 +109,13 @@ pub(crate) fn activate(
         EventKind::NodeUncordoned,
     );
     if !is_moved {
-        count_activation(state, &node, instance.pool.as_str());
+        count_activation(state, &node, owner.name.as_str());
     }
-    if instance.pool != pool.name {
+    if let Some(instance) = instance.filter(|one| one.pool != pool.name) {
         move_instance(state, context, &instance, &pool.name);
     }
     if let Some(exchanged) = exchanged {
-        move_instance(state, context, &exchanged, &instance.pool);
+        move_instance(state, context, &exchanged, &owner.name);
     }
     context.emit(
         Event::new(EventKind::SpareActivated, Subject::Node(node.id.as_str())).reason(&reason),
@@ -123,8 +123,13 @@ pub(crate) fn activate(
     Ok(shared::accepted_node(state, node.id.as_str()))
 }
 
+fn pool_of_member<'a>(state: &'a FleetState, node: &Node) -> Option<&'a Arc<Pool>> {
+    let name = state.instance_of(node).map(|one| &one.pool).or(node.pool.as_ref())?;
+    state.pool(name.as_str()).filter(|_| state.is_member(node))
+}
+
 fn count_activation(state: &mut FleetState, node: &Node, pool: &str) {
-    let wanted = state.pool(pool).map_or(0, |one| state.wanted_spares(pool, one.target)) as usize;
+    let wanted = state.pool(pool).map_or(0, |one| state.target_and_spares(one).1) as usize;
     let (lacking, now) =
         (wanted.saturating_sub(state.ready_spares(pool).count()), state.log_time());
     if let Some(totals) = state.spare_totals_mut(node) {

@@ -37,12 +37,23 @@ pub(crate) fn advance(
     let starting = check(proposal, state, context, &rollout)?;
     let (id, now) = (rollout.id, context.now);
     let due = rollout.in_progress().filter_map(|(node_id, member)| {
-        let is_verified = matches!(state.successor_result(member, now), Some(Ok(_)));
-        Some((node_id, state.member_result(node_id, member, now)?, is_verified))
+        let is_verified = matches!(state.replacement_result(&rollout, member, now), Some(Ok(_)));
+        let result = state.member_result(&rollout, node_id, member, now)?;
+        let is_replaced =
+            result.0 == MemberState::Succeeded && state.removal_by_owner(node_id, member).is_some();
+        Some((node_id, result, is_verified || is_replaced))
     });
     for (node_id, (end, message), is_verified) in due.collect::<Vec<_>>() {
         rollouts::edit(state, id, |rollout| rollout.has_passed_canary |= is_verified);
         record(state, context, id, node_id, end, &message);
+        // An external pool has no target, so no limit would count the machine that it now lacks.
+        let removal =
+            rollout.member(node_id.as_str()).and_then(|one| state.removal_by_owner(node_id, one));
+        let is_running = state.rollout(id).is_some_and(|one| one.state == RolloutState::Running);
+        if end == MemberState::Failed && removal.is_some() && is_running {
+            let reason = format!("node {node_id} failed: {message}");
+            rollouts::enter(state, context, id, RolloutState::Paused, &reason);
+        }
     }
     for skipped in &proposal.skip {
         if let Ok(node_id) = NodeId::new(&skipped.node_id) {
@@ -91,8 +102,12 @@ fn begin(state: &mut FleetState, context: &mut Context<'_>, rollout: &Rollout, n
     let (id, now) = (node.id.as_str(), context.now);
     let Some(member) = rollout.member(id) else { return };
     let (is_retry, message) = (state.is_held_by_rollout(node, rollout), Arc::default());
-    let member =
+    let mut member =
         Member { state: MemberState::InProgress, message, since: now, is_retry, ..member.clone() };
+    // A replacement that had the wrong driver may still be running, and no other is launched then.
+    if rollout.goal() == Step::Terminate && !rollout.spec.expected_driver.is_empty() {
+        member.successor = state.instance_of(node).and_then(|one| one.replaced_by.clone());
+    }
     rollouts::edit(state, rollout.id, |rollout| rollout.put(node.id.clone(), member));
     operations::create(state, context, node, FleetState::planned_need(rollout));
     if is_retry {
@@ -159,6 +174,7 @@ pub(crate) fn end(
         OperationState::Succeeded
             if operation.goal == Step::Terminate
                 && !operation.has_done(Step::LaunchReplacement) => {}
+        OperationState::Succeeded if operation.expects_new_node() => {}
         OperationState::Succeeded => {
             let replaced = member.successor.as_ref().map(|id| format!("replaced by instance {id}"));
             rollouts::edit(state, rollout.id, |rollout| rollout.has_passed_canary = true);

@@ -60,6 +60,7 @@ fn record(
         JobOutcome::Evicted => EventKind::JobEvicted,
         JobOutcome::Ended => EventKind::JobEnded,
     };
+    let incident = state.open_incident_id(node.id.as_str());
     let short = |text: &str| cut(text, MAX_ID_BYTES).to_owned();
     let job = JobRecord {
         id: cut(&job.id, MAX_REASON_BYTES).to_owned(),
@@ -70,6 +71,7 @@ fn record(
         node_id: node.id.to_string(),
         pool: node.pool.as_ref().map(ToString::to_string).unwrap_or_default(),
         operation_id: node.operation().map(|one| one.id.to_string()).unwrap_or_default(),
+        incident_id: incident.map(|id| id.to_string()).unwrap_or_default(),
         outcome: job.outcome,
         reason: cut(&job.reason, MAX_REASON_BYTES).to_owned(),
         at: Some(context.now.to_timestamp()),
@@ -101,7 +103,9 @@ pub(crate) fn register(
     let boot_id = |state: &FleetState| state.nodes.get(id.as_str()).map(|node| node.boot_id());
     let before = boot_id(state);
     let accepted = register_node::apply(proposal, state, context)?;
-    if before.is_some() && before != boot_id(state) {
+    // A registration at feature level 0 has no boot ID, so the first one shows no reboot.
+    let ids = before.zip(boot_id(state)).filter(|(old, new)| !old.is_empty() && !new.is_empty());
+    if ids.is_some_and(|(old, new)| old != new) {
         edit(state, &id, |lifecycle| lifecycle.rebooted_at = Some(context.now));
         settle(state, context, &id);
     }

@@ -2,6 +2,7 @@ use std::sync::Arc;
 
 use navarch_proto::fleet::{Accepted, NotReady, RecordSchedulerNodes};
 
+use super::driver_upgrades;
 use crate::{
     compat::feature::Feature,
     event::{Context, Event, EventKind, Subject},
@@ -44,6 +45,7 @@ pub(crate) fn apply(
             };
             context.emit(Event::new(kind, Subject::Node(node.id.as_str())).reason(&after));
         }
+        driver_upgrades::follow(state, context, &node);
         if state.supports(Feature::SchedulerReadiness) {
             holds::follow_scheduler(state, context, node.id.as_str());
             follow_readiness(state, context, &node);

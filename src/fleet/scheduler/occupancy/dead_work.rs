@@ -20,7 +20,7 @@ const FATAL_DEADLINE_MS: u64 = 30_000;
 /// pending row remap needs a reset, but stops nothing.
 const STOPPING_XIDS: [u32; 2] = [79, 95];
 /// The built-in health rule for a GPU that the driver has lost without an XID.
-const LOST_GPU_RULE: &str = "driver-lost-gpu";
+pub(crate) const LOST_GPU_RULE: &str = "driver-lost-gpu";
 
 impl Node {
     /// Returns the first fault of the current boot that certainly stops the work on a GPU.
@@ -64,7 +64,8 @@ impl FleetState {
         let mut repairs = RepairAction::ALL.into_iter().filter(|one| *one >= fault.least_repair());
         let applies = self.supports(Feature::Occupancy)
             && self.has_scheduler(node)
-            && repairs.any(|repair| self.offers(node, Step::of_repair(repair)));
+            && repairs
+                .any(|repair| self.offers(node, self.goal_for(node, Step::of_repair(repair))));
         let limit_ms = match self.spec_of(node).and_then(|spec| spec.workload.as_ref()) {
             Some(one) if one.fatal_deadline_ms > 0 => one.fatal_deadline_ms,
             Some(one) if one.keeps_dead_jobs || one.drain_deadline_ms > 0 => return None,

@@ -14,7 +14,7 @@
 //! | `removal` | disables one rule in a test |
 
 pub(crate) mod clearance;
-mod dead_work;
+pub(crate) mod dead_work;
 pub(crate) mod jobs;
 pub(crate) mod permission;
 pub(crate) mod removal;

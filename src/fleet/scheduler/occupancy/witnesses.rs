@@ -157,7 +157,7 @@ impl FleetState {
         let workload = self.spec_of(node).and_then(|spec| spec.workload.as_ref());
         self.has_operations()
             && !workload.is_some_and(|one| one.ignores_gpu_processes)
-            && !node.awaits_preflight
+            && !self.is_unused(node)
             && node.metadata().labels.contains_key(GPU_PROCESSES_LABEL)
     }
 
@@ -166,6 +166,7 @@ impl FleetState {
     pub fn asks_agent(&self, node: &Node) -> bool {
         let next = node.operation().and_then(Operation::step);
         (matches!(node.administrative, SchedulingState::Draining(_))
+            || node.awaits_preflight
             || next.is_some_and(Step::ends_work))
             && self.has_agent_witness(node)
     }

@@ -19,8 +19,9 @@ impl Fleet {
         rejection(&applied)
     }
 
-    /// Asserts that every index matches a full scan.
+    /// Asserts that every index, and the ledger of incidents, matches a full scan.
     pub(crate) fn check_indexes(&self) {
         assert_eq!(self.state.inconsistent_tables(), Vec::<&str>::new());
+        assert!(self.state.is_ledger_balanced());
     }
 }

@@ -165,6 +165,7 @@ pub(crate) fn node_request(id: &str, labels: &[(&str, &str)]) -> RegisterNodeReq
         memory_total: 85_520_809_984,
         driver_version: "535.104.05".to_owned(),
         cuda_version: "12.2".to_owned(),
+        ..Default::default()
     };
     let labels = labels.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
     RegisterNodeRequest {

@@ -300,13 +300,14 @@ async fn terminating_namespace_is_not_an_error(cluster: &Cluster, scheduler: &Ku
 /// write.
 async fn health_is_a_condition(cluster: &Cluster, scheduler: &Kubernetes) {
     let read = async || cluster.admin_request("GET", "/api/v1/nodes/busy", Value::Null).await;
-    for (why, status) in [("XID 79", "False"), ("", "True")] {
+    for (why, status) in [(Some("XID 79"), Some("False")), (Some(""), Some("True")), (None, None)] {
         scheduler.report_health("busy", why).await.unwrap();
         let node = read().await;
-        let mut conditions = node["status"]["conditions"].as_array().unwrap().iter();
-        let condition = conditions.find(|one| one["type"] == "NavarchHealthy").unwrap();
-        assert_eq!(condition["status"], status);
-        assert_eq!(condition["message"].as_str().unwrap_or_default(), why);
+        let mut conditions = node["status"]["conditions"].as_array().into_iter().flatten();
+        let condition =
+            conditions.find(|one| one["type"] == "NavarchHealthy").unwrap_or(&Value::Null);
+        assert_eq!(condition["status"].as_str(), status);
+        assert_eq!(condition["message"].as_str().unwrap_or_default(), why.unwrap_or_default());
         scheduler.report_health("busy", why).await.unwrap();
         assert_eq!(
             node["metadata"]["resourceVersion"],

@@ -7,8 +7,8 @@ use navarch_fleet::{FleetState, InstanceState};
 use navarch_proto::{
     api::{
         CancelOperationRequest, IssueCommandRequest, NodeCommandType, NodeStatus,
-        OverrideBreakerRequest, PausePoolRequest, RepairNodeRequest, RetryOperationRequest,
-        ScalePoolRequest,
+        OverrideBreakerRequest, PauseFleetRequest, PausePoolRequest, RepairNodeRequest,
+        RetryOperationRequest, ScalePoolRequest,
     },
     fleet::{EndAdoption, proposal::Kind},
 };
@@ -19,7 +19,7 @@ use super::{
     error::SwarmError,
     scenario::{Command, Defect, Maintenance, Remedy},
     setup::{Workloads, pool_name},
-    time::{MINUTE, NEVER, after},
+    time::{MINUTE, NEVER, SECOND, after},
     world::{Hold, Machine, Request, World},
 };
 
@@ -37,6 +37,7 @@ pub(crate) struct Operator {
 enum Plan {
     Release(usize),
     Resume(usize),
+    ResumeFleet,
     ResumeRollout(usize),
     StopObserving,
     /// Restores the snapshot. The list has the machines that Navarch was acting on when it was
@@ -127,6 +128,14 @@ impl Context<'_> {
             Command::Pause { lasts } if self.world.pools[pool].paused_since.is_none() => {
                 self.pause(pool, true);
                 self.plans.push((after(now, lasts), Plan::Resume(pool)));
+            }
+            Command::PauseFleet { lasts, expires } => self.pause_fleet(lasts, expires),
+            Command::SetMode { mode } => {
+                let pool = self.world.external_pool(target).unwrap_or(pool);
+                if let Some(external) = &mut self.world.setup.pools[pool].external {
+                    external.mode = mode;
+                    self.apply()?;
+                }
             }
             Command::OpenBreaker { lasts } => self.open_breaker(pool, after(now, lasts)),
             Command::Scale { by } => self.scale(pool, by),
@@ -253,6 +262,8 @@ impl Context<'_> {
             return false;
         }
         self.world.machines[number].override_findings();
+        // With an uncordon, the operator states that the owner will not act (docs/owners.md).
+        self.world.machines[number].custody.repair_at = None;
         true
     }
 
@@ -276,6 +287,16 @@ impl Context<'_> {
         let pause = PausePoolRequest { name, paused, reason, duration_ms: 0 };
         if self.accepts(self.plane.api().pause_pool(pause)) {
             self.world.pools[pool].paused_since = paused.then_some(self.world.now);
+        }
+    }
+
+    fn pause_fleet(&mut self, lasts: u32, expires: bool) {
+        let (now, duration_ms) =
+            (self.world.now, if expires { u64::from(lasts) * SECOND } else { 0 });
+        let pause = PauseFleetRequest { paused: true, reason: REASON.to_owned(), duration_ms };
+        if !self.world.is_fleet_paused() && self.accepts(self.plane.api().pause_fleet(pause)) {
+            self.world.fleet_pause = (now, if expires { after(now, lasts) } else { NEVER });
+            self.plans.extend((!expires).then_some((after(now, lasts), Plan::ResumeFleet)));
         }
     }
 
@@ -318,6 +339,10 @@ impl Context<'_> {
                 }
             }
             Plan::Resume(pool) => self.pause(pool, false),
+            Plan::ResumeFleet => {
+                self.accepts(self.plane.api().pause_fleet(PauseFleetRequest::default()));
+                self.world.fleet_pause.1 = self.world.now;
+            }
             Plan::ResumeRollout(pool) => self.resume_rollout(pool),
             Plan::StopObserving => {
                 self.world.setup.observe = false;
@@ -374,10 +399,11 @@ impl Machine {
     }
 }
 
-/// Returns whether the machine has a running instance that is not being terminated.
+/// Returns whether the machine is in an external pool, or has a running instance.
 fn is_managed(machine: &Machine, fleet: &FleetState) -> bool {
     let instance = fleet.node(&machine.id).and_then(|node| fleet.instance_of(node));
-    instance.is_some_and(|instance| instance.state == InstanceState::Running)
+    machine.is_external()
+        || instance.is_some_and(|instance| instance.state == InstanceState::Running)
 }
 
 fn operation_of(machine: &Machine, fleet: &FleetState) -> Option<String> {

@@ -6,7 +6,7 @@ use navarch_proto::fleet::FailureKind;
 use super::{Finding, Invariant, Oracle, REACTION, queries::wanted};
 use crate::swarm::{
     scenario::{NoticeKind, PlannedWork, Remedy, RolloutOrder},
-    setup::PoolSetup,
+    setup::{Mode, PoolSetup},
     time::{HOUR, MINUTE},
     world::{Act, Disruption, Machine, Notice, World},
 };
@@ -57,14 +57,22 @@ impl Oracle {
         let others = others.chain(vanished).count();
         let wanted = wanted(world, fleet, machine.pool);
         let staying = others.saturating_sub(count_leaving(world, machine.pool));
+        // A hand-over must keep the rules for the termination of a failed machine.
+        let (judged, failure) = match act {
+            Act::HandOver if machine.faults.is_empty() && !machine.has_live_agent(world.now) => {
+                (Act::Terminate, FailureKind::NodeLost)
+            }
+            Act::HandOver => (Act::Terminate, FailureKind::NodeUnhealthy),
+            _ => (act, instance.map_or(FailureKind::Unspecified, |instance| instance.failure)),
+        };
         let case = Case {
-            act,
+            act: judged,
             machine,
             sent_at,
             now: world.now,
             world,
             pool: &world.setup.pools[machine.pool],
-            failure: instance.map_or(FailureKind::Unspecified, |instance| instance.failure),
+            failure,
             out_since: self.active_at.get(&machine.number).copied().unwrap_or(0),
             is_suspended: fleet.adoption().is_some() && sent_at >= fleet.restored_ms(),
             is_for_rollout: self.in_turn.contains(&machine.number)
@@ -74,7 +82,8 @@ impl Oracle {
             is_surplus: others >= wanted
                 || self.surplus_at.get(&machine.pool).is_some_and(|at| world.now < at + LAG),
         };
-        let (invariant, problem) = case.problem()?;
+        let (invariant, problem) =
+            case.problem().or_else(|| super::external::conflict_with_owner(disruption, world))?;
         let verb = match act {
             Act::Launch => "launched",
             Act::Evict => "evicted the job of",
@@ -84,6 +93,7 @@ impl Oracle {
             Act::Run => "ran a program on",
             Act::Restart => "restarted",
             Act::Terminate => "terminated",
+            Act::HandOver => "handed over",
         };
         Some((invariant, format!("Navarch {verb} {} {problem}", machine.id)))
     }
@@ -108,15 +118,19 @@ fn count_leaving(world: &World, pool: usize) -> usize {
 
 impl Case<'_> {
     fn problem(&self) -> Option<(Invariant, &'static str)> {
-        let is_observing = self.world.setup.observe && self.is_configured();
+        let is_observing =
+            self.world.setup.mode(self.machine.pool) != Mode::Repair && self.is_configured();
         if is_observing && self.act != Act::Evict {
-            return Some((Invariant::ObserveModeOnlyObserves, "in observe mode"));
+            return Some((Invariant::ObserveModeOnlyObserves, "in observe or cordon mode"));
         }
         if self.is_suspended && self.act != Act::Evict {
             return Some((Invariant::SafeguardsApply, "in adopt mode"));
         }
         if self.ends_job_early {
             return Some((Invariant::JobsSurvive, "before its job's deadline"));
+        }
+        if self.act == Act::Launch && self.is_paused() {
+            return Some((Invariant::SafeguardsApply, "while its pool was paused"));
         }
         if self.act == Act::Launch || self.machine.has_stale_record || self.machine.has_final_notice
         {
@@ -135,6 +149,10 @@ impl Case<'_> {
     /// Returns whether the current configuration was in effect when Navarch decided on the action.
     fn is_configured(&self) -> bool {
         self.world.applied_at + REACTION <= self.sent_at
+    }
+
+    fn is_paused(&self) -> bool {
+        self.world.paused_since(self.machine.pool).is_some_and(|at| at + REACTION <= self.sent_at)
     }
 
     fn is_requested(&self) -> bool {
@@ -168,9 +186,11 @@ impl Case<'_> {
     }
 
     /// Returns whether the cloud has announced that it will reclaim the machine within `lead`.
+    /// That permits nothing in an external pool, whose owner handles it.
     fn is_leaving(&self, lead: u64) -> bool {
         let is_final = |kind| kind != NoticeKind::Reboot || self.machine.has_old_agent;
-        self.notices().any(|notice| is_final(notice.kind) && notice.at <= self.now + lead)
+        !self.machine.is_external()
+            && self.notices().any(|notice| is_final(notice.kind) && notice.at <= self.now + lead)
     }
 
     fn is_in_maintenance(&self) -> bool {
@@ -203,8 +223,7 @@ impl Case<'_> {
             return None;
         }
         let is_scale_down = self.act == Act::Terminate && self.failure == FailureKind::Unspecified;
-        let is_paused = controls.paused_since.is_some_and(|at| at + REACTION <= self.sent_at);
-        if is_paused && (is_repair || is_replaced || is_scale_down) {
+        if self.is_paused() && (is_repair || is_replaced || is_scale_down) {
             return Some("while its pool was paused");
         }
         if self.is_requested() {
@@ -280,7 +299,7 @@ impl Case<'_> {
             (Act::Terminate, _) if !was_faulty && !was_silent => {
                 Some("as a failed machine, although nothing was wrong with it")
             }
-            (Act::Terminate, _) => self
+            (Act::Terminate | Act::HandOver, _) => self
                 .is_escalated_early()
                 .then_some("instead of retrying a repair step that could not run"),
         }

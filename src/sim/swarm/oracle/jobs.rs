@@ -8,6 +8,7 @@ use navarch_proto::{api::NodeStatus, timestamp::to_unix_ms};
 
 use super::{
     Finding, Invariant, Oracle, REACTION,
+    displays::Displays,
     queries::{is_stopped, status},
 };
 use crate::swarm::{
@@ -91,7 +92,7 @@ impl Oracle {
         let (setup, controls) = (&world.setup.pools[machine.pool], &world.pools[machine.pool]);
         let configured = setup.drain_deadline.map(|seconds| u64::from(seconds) * SECOND);
         let limit = configured.unwrap_or(HOUR);
-        let may_run = controls.paused_since.is_none() && !world.setup.observe;
+        let may_run = world.allows_changes(machine.pool);
         let may_repair = may_run && world.now >= controls.breaker_open.1;
         let is_dead = machine.stopped_in_boot == Some(machine.boots)
             && world.has_scheduler()
@@ -175,6 +176,7 @@ impl Oracle {
         machine: &Machine,
         world: &World,
         fleet: &FleetState,
+        displays: &Displays<'_>,
     ) -> Option<Finding> {
         let node = fleet.node(&machine.id).filter(|node| node.status() == NodeStatus::Draining)?;
         let mut gate = fleet.gate(LogTime::from_ms(world.now));
@@ -183,9 +185,17 @@ impl Oracle {
         let drain = machine.hold.and_then(|hold| hold.drain);
         let mut deadlines = shown.into_iter().chain(drain.and_then(|one| one.deadline));
         let subject = format!("node/{}", machine.id);
+        // Similar alerts of several nodes are combined into one.
+        let is_combined = || {
+            displays.problems().iter().any(|one| {
+                one.nodes.contains(&node.id)
+                    && fleet.alerts().any(|alert| alert.over.is_none() && *alert.key == *one.key)
+            })
+        };
         let is_silent = self.is_witnessed(machine, machine.job?, world)
             && !deadlines.any(|at| at > world.now)
-            && !fleet.alerts().any(|one| one.over.is_none() && *one.subject == *subject);
+            && !fleet.alerts().any(|one| one.over.is_none() && *one.subject == *subject)
+            && !is_combined();
         // Each command and each operation begins a wait of its own.
         let (id, at) =
             (operation.map(|one| one.id).unwrap_or_default(), drain.map_or(0, |one| one.at));

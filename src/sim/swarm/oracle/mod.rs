@@ -3,6 +3,8 @@
 //! termination. It uses none of the code that decides what to do.
 
 mod acts;
+mod displays;
+mod external;
 mod jobs;
 mod queries;
 mod rollouts;
@@ -15,9 +17,13 @@ use std::{
 
 use navarch_fleet::FleetState;
 use navarch_proto::api::NodeStatus;
+use navarch_store::liveness::Liveness;
 use serde::Serialize;
 
-use self::queries::{status, wanted};
+use self::{
+    displays::Displays,
+    queries::{status, wanted},
+};
 use super::{
     scenario::flow,
     time::{MINUTE, elapsed},
@@ -41,7 +47,8 @@ pub enum Invariant {
     WaitsAreAlerted,
     /// No machine in maintenance is reset, rebooted or terminated.
     MaintenanceProtects,
-    /// Nothing is launched, reset, rebooted or terminated in observe mode.
+    /// Only the mode `repair` changes machines, and a pool's mode `observe` writes nothing to the
+    /// workload system either.
     ObserveModeOnlyObserves,
     /// A pause, an open breaker, the disruption budget and the pool's settings stop repairs and
     /// replacements.
@@ -62,6 +69,18 @@ pub enum Invariant {
     RolloutsKeepLimit,
     /// A running rollout makes progress unless something blocks it.
     RolloutsProgress,
+    /// A machine is handed over once for a fault, and takes no job while its owner may act.
+    HandOversHappenOnce,
+    /// A node that its owner has removed is deleted. It is not declared lost and opens no breaker.
+    RemovalsAreNotFailures,
+    /// The state that Navarch shows for a node matches its machine.
+    StatesAreTrue,
+    /// A machine with a reported fault has an open incident.
+    FaultsHaveIncidents,
+    /// A node that is out of service has an operation, an operator's hold or a listed problem.
+    OutagesAreListed,
+    /// The operation of such a node makes progress, unless it has a hold or a listed problem.
+    OperationsProgress,
 }
 
 /// A violation of an invariant.
@@ -108,19 +127,31 @@ pub(crate) struct Oracle {
     /// The countdowns of each machine's job, and when they were last advanced.
     histories: BTreeMap<usize, jobs::History>,
     counted_at: u64,
+    /// Since when each machine in observe mode has been free of what Navarch did in another mode.
+    untouched_since: BTreeMap<usize, u64>,
 }
 
 impl Oracle {
     /// Checks Navarch's actions since the last call, and the resulting state, against the
     /// invariants. Returns the first violation.
-    pub(crate) fn check(&mut self, world: &mut World, fleet: &FleetState) -> Option<Violation> {
+    pub(crate) fn check(
+        &mut self,
+        world: &mut World,
+        fleet: &FleetState,
+        liveness: &Liveness,
+    ) -> Option<Violation> {
         let disruptions = std::mem::take(&mut world.disruptions);
         let mut findings: Vec<_> =
             disruptions.iter().filter_map(|one| self.judge(one, world, fleet)).collect();
         self.remember(world, fleet);
         self.count_down(world, fleet);
         findings.extend(self.judge_rollouts(world, fleet));
-        findings.extend(self.judge_states(world, fleet));
+        findings.extend(self.judge_external(world, fleet));
+        findings.extend(self.judge_states(
+            world,
+            fleet,
+            &Displays::new(fleet, liveness, world.now),
+        ));
         let at = |(invariant, message)| Violation { invariant, at: elapsed(world.now), message };
         findings.into_iter().next().map(at)
     }

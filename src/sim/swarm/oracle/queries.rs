@@ -3,8 +3,9 @@
 use navarch_fleet::{FleetState, LogTime};
 use navarch_proto::api::NodeStatus;
 
+use super::REACTION;
 use crate::swarm::{
-    setup::pool_name,
+    setup::{Mode, pool_name},
     time::HOUR,
     world::{Machine, World},
 };
@@ -20,15 +21,22 @@ pub(super) fn target(fleet: &FleetState, pool: usize) -> usize {
 /// Returns how many machines a pool needs for its target and its spares.
 pub(super) fn wanted(world: &World, fleet: &FleetState, pool: usize) -> usize {
     let setup = &world.setup.pools[pool];
+    if setup.external.is_some() {
+        return world.members(pool).count();
+    }
     (target(fleet, pool) + setup.spares as usize).min(setup.max_nodes as usize)
 }
 
 /// Returns whether the operator or a breaker has stopped Navarch from changing the pool.
 pub(super) fn is_stopped(world: &World, fleet: &FleetState, pool: usize) -> bool {
     let now = LogTime::from_ms(world.now);
-    world.setup.observe
-        || world.pools[pool].paused_since.is_some()
-        || fleet.breakers().any(|(_, breaker)| breaker.is_open(now))
+    !world.allows_changes(pool) || fleet.breakers().any(|(_, breaker)| breaker.is_open(now))
+}
+
+/// Returns whether Navarch may cordon the machine, and has had the time to do so.
+pub(super) fn may_cordon(machine: &Machine, world: &World) -> bool {
+    world.setup.mode(machine.pool) != Mode::Observe
+        && world.pools[machine.pool].observed_at + REACTION < world.now
 }
 
 /// Returns whether the pool has lost machines recently, which limits its replacement launches.

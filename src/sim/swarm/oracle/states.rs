@@ -1,11 +1,12 @@
 //! The invariants about states that must not occur, or must not persist.
 
-use navarch_fleet::{FleetState, RolloutState};
+use navarch_fleet::{FleetState, RolloutState, Step};
 use navarch_proto::api::NodeStatus;
 
 use super::{
     Finding, Invariant, Oracle, REACTION,
-    queries::{has_losses, is_stopped, status, target, wanted},
+    displays::Displays,
+    queries::{has_losses, is_stopped, may_cordon, status, target, wanted},
     rollouts::is_in_turn,
 };
 use crate::swarm::{
@@ -30,22 +31,33 @@ impl Oracle {
         })
     }
 
-    pub(super) fn judge_states(&mut self, world: &World, fleet: &FleetState) -> Vec<Finding> {
+    pub(super) fn judge_states(
+        &mut self,
+        world: &World,
+        fleet: &FleetState,
+        displays: &Displays<'_>,
+    ) -> Vec<Finding> {
         let mut findings: Vec<_> = quarantined(world, fleet).collect();
         findings.extend(world.live().filter_map(|one| self.is_falsely_drained(one, world)));
         let mut lasting = Vec::new();
         if self.impaired_at + 2 * REACTION <= world.now {
             for machine in world.live() {
-                findings.extend(takes_work_despite_fault(machine, world));
-                findings.extend(is_not_drained(machine, world, fleet));
+                if may_cordon(machine, world) {
+                    findings.extend(takes_work_despite_fault(machine, world));
+                    findings.extend(is_not_drained(machine, world, fleet));
+                }
                 if self.had_job_before_drain(machine, world, fleet) {
                     findings.extend(is_drained_early(machine, world, fleet));
                 }
                 findings.extend(lacks_backoff(machine, world));
                 lasting.extend(super::jobs::keeps_dead_job(machine, world, fleet));
-                lasting.extend(self.waits_silently(machine, world, fleet));
+                lasting.extend(self.waits_silently(machine, world, fleet, displays));
                 lasting.extend(is_unused(machine, world, fleet));
                 lasting.extend(is_kept_idle(machine, world, fleet));
+            }
+            for machine in world.machines.iter().filter(|_| fleet.level() >= 3) {
+                lasting.extend(self.judge_display(machine, world, displays));
+                lasting.extend(super::external::leftover(machine, world, fleet));
             }
             for pool in (0..world.pools.len()).filter(|pool| !is_stopped(world, fleet, *pool)) {
                 findings.extend(self.exceeds_budget(world, fleet, pool));
@@ -60,6 +72,12 @@ impl Oracle {
             let patience = match finding.0 {
                 Invariant::DeadJobsLeave => 3 * REACTION,
                 Invariant::WaitsAreAlerted => HOUR + 5 * REACTION,
+                Invariant::StatesAreTrue
+                | Invariant::FaultsHaveIncidents
+                | Invariant::RemovalsAreNotFailures
+                | Invariant::ObserveModeOnlyObserves => 5 * REACTION,
+                Invariant::OutagesAreListed => 25 * MINUTE,
+                Invariant::OperationsProgress => HOUR + 10 * REACTION,
                 _ => PATIENCE,
             };
             if *self.since.entry(finding.clone()).or_insert(world.now) + patience <= world.now {
@@ -80,6 +98,7 @@ impl Oracle {
                 || machine.disk_full_until > 0
                 || !machine.notices.is_empty()
                 || is_in_turn(machine, fleet)
+                || is_left_to_owner(machine, fleet)
                 || super::rollouts::was_taken_over(machine, fleet)
                 || awaits_operator(machine, world);
             !machine.faults.is_empty()
@@ -93,6 +112,12 @@ impl Oracle {
         };
         (drained > limit).then(|| (Invariant::SafeguardsApply, message()))
     }
+}
+
+/// Returns whether the machine is drained and only its hand-over is left, which has its own limit.
+fn is_left_to_owner(machine: &Machine, fleet: &FleetState) -> bool {
+    let operation = fleet.node(&machine.id).and_then(|node| node.operation());
+    operation.is_some_and(|one| one.goal == Step::HandOver && one.step() != Some(Step::Drain))
 }
 
 fn quarantined(world: &World, fleet: &FleetState) -> impl Iterator<Item = Finding> {
@@ -175,6 +200,7 @@ fn awaits_operator(machine: &Machine, world: &World) -> bool {
         || machine.awaits_reboot
         || machine.disk_full_until > world.now
         || is_misspelled
+        || (machine.is_external() && machine.has_failed_preflight)
 }
 
 /// Returns whether the machine is drained for a rollout that is paused.

@@ -2108,3 +2108,12 @@ events: [
   {at: 611, target: 0, command: {kind: raise-level}},
   {at: 3481, target: 34, fault: {kind: partition, lasts: 2400}},
   ]
+---
+seed: 194
+level: 3
+duration: 7500
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 1, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], reserved: false, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 300, external: {mode: repair, replace: label, selects: false}}]}
+events: [
+  {at: 400, target: 0, fault: {kind: xid, code: 48, fixed_by: reboot}},
+  {at: 405, target: 0, fault: {kind: dead-agent}},
+  ]

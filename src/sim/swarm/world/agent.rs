@@ -117,7 +117,7 @@ impl Machine {
         if self.task.get_or_insert(task).until > now {
             return None;
         }
-        Some(match self.defect {
+        let outcome = match self.defect {
             Some(Defect::InterruptsPreflight) => {
                 (self.defect, self.is_registered) = (None, false);
                 Outcome::CouldNotRun("the agent was stopped while it carried this command out")
@@ -132,6 +132,8 @@ impl Machine {
                 Outcome::Failed("exit status: 1: the GPUs are in use")
             }
             _ => self.check_gpus(now),
-        })
+        };
+        self.has_failed_preflight |= matches!(outcome, Outcome::Failed(_));
+        Some(outcome)
     }
 }

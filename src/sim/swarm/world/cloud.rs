@@ -184,8 +184,9 @@ impl Provider for SharedWorld {
 
     async fn list(&self, _: (&str, &str)) -> Result<Vec<CloudMachine>, ProviderError> {
         let world = self.lock();
-        let is_listed =
-            |one: &&Machine| one.terminated_at.is_none_or(|at| world.now < at + LISTED_FOR);
+        let is_listed = |one: &&Machine| {
+            !one.is_external() && one.terminated_at.is_none_or(|at| world.now < at + LISTED_FOR)
+        };
         let mut machines: Vec<_> =
             world.machines.iter().filter(is_listed).map(|one| world.describe(one)).collect();
         machines.sort_by(|left, right| left.id.cmp(&right.id));

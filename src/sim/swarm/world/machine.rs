@@ -2,6 +2,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use navarch_agent_protocol::idle_wait::Processes;
 
+use super::owner::Custody;
 use crate::swarm::{
     scenario::{Defect, NoticeKind, Remedy},
     time::MINUTE,
@@ -18,6 +19,7 @@ pub(crate) struct Machine {
     pub(crate) pool: usize,
     pub(crate) labels: Arc<BTreeMap<String, String>>,
     pub(crate) is_orphan: bool,
+    pub(crate) custody: Custody,
     pub(crate) defect: Option<Defect>,
     pub(crate) launched_at: u64,
     pub(crate) terminated_at: Option<u64>,
@@ -91,6 +93,8 @@ pub(crate) struct Machine {
     pub(crate) is_fixed_unseen: bool,
     /// Whether the cloud terminated the machine without a notice.
     pub(crate) has_vanished: bool,
+    /// Whether a preflight check has failed. In an external pool, an operator must then decide.
+    pub(crate) has_failed_preflight: bool,
 }
 
 #[derive(Clone, Copy)]

@@ -4,6 +4,7 @@
 mod agent;
 mod cloud;
 mod machine;
+mod owner;
 mod reports;
 mod workloads;
 
@@ -20,7 +21,7 @@ pub(crate) use self::{
 };
 use super::{
     scenario::{NoticeKind, Remedy, RolloutOrder},
-    setup::{Setup, Workloads},
+    setup::{Mode, PoolSetup, Setup, Workloads},
     time::{MINUTE, NEVER, SECOND, START},
 };
 
@@ -47,6 +48,8 @@ pub(crate) struct World {
     /// Every machine that ever existed, by number.
     pub(crate) machines: Vec<Machine>,
     pub(crate) pools: Vec<PoolControls>,
+    /// The start and the end of the last pause of the whole fleet.
+    pub(crate) fleet_pause: (u64, u64),
     pub(crate) cloud: Cloud,
     pub(crate) scheduler_down_until: u64,
     pub(crate) webhook_down_until: u64,
@@ -63,6 +66,10 @@ pub(crate) struct PoolControls {
     /// The start and the end of the time for which the operator opened the pool's breaker.
     pub(crate) breaker_open: (u64, u64),
     pub(crate) scaled_at: u64,
+    /// How many machines the owner of an external pool wants.
+    pub(crate) owner_target: usize,
+    /// The last time at which an external pool was in observe mode.
+    pub(crate) observed_at: u64,
     /// When the operator last lowered the pool's target.
     pub(crate) lowered_at: u64,
     pub(crate) rollout: Option<OrderedRollout>,
@@ -110,16 +117,23 @@ pub(crate) enum Act {
     /// A reboot by the provider.
     Restart,
     Terminate,
+    /// A request to the machine's owner to replace it.
+    HandOver,
 }
 
 impl SharedWorld {
     pub(crate) fn new(seed: u64, setup: Setup) -> Self {
+        let controls = |pool: &PoolSetup| PoolControls {
+            owner_target: pool.nodes as usize + pool.spares as usize,
+            ..PoolControls::default()
+        };
         Self(Arc::new(Mutex::new(World {
             now: START,
             seed,
             applied_at: START,
             machines: Vec::new(),
-            pools: vec![PoolControls::default(); setup.pools.len()],
+            pools: setup.pools.iter().map(controls).collect(),
+            fleet_pause: (0, 0),
             setup,
             cloud: Cloud::default(),
             scheduler_down_until: 0,
@@ -139,9 +153,24 @@ impl World {
         self.machines.iter().filter(|machine| machine.terminated_at.is_none())
     }
 
-    /// Returns the machines that Navarch launched for a pool and that still exist.
+    /// Returns a pool's machines that still exist, except orphans.
     pub(crate) fn members(&self, pool: usize) -> impl Iterator<Item = &Machine> {
         self.live().filter(move |machine| machine.pool == pool && !machine.is_orphan)
+    }
+
+    pub(crate) fn is_fleet_paused(&self) -> bool {
+        self.now < self.fleet_pause.1
+    }
+
+    /// Returns since when the pool has been paused, by itself or with the fleet.
+    pub(crate) fn paused_since(&self, pool: usize) -> Option<u64> {
+        let of_fleet = self.is_fleet_paused().then_some(self.fleet_pause.0);
+        self.pools[pool].paused_since.into_iter().chain(of_fleet).min()
+    }
+
+    /// Returns whether neither a pause nor a mode keeps Navarch from changing the pool's machines.
+    pub(crate) fn allows_changes(&self, pool: usize) -> bool {
+        self.paused_since(pool).is_none() && self.setup.mode(pool) == Mode::Repair
     }
 
     fn number_of(&self, id: &str) -> Option<usize> {
@@ -178,6 +207,7 @@ impl World {
             }
             self.run_jobs(number, fleet);
         }
+        self.run_owners();
     }
 
     fn run_jobs(&mut self, number: usize, fleet: &FleetState) {
@@ -214,6 +244,7 @@ impl World {
         };
         is_open
             && has_joined
+            && machine.custody.removal_at.is_none()
             && self.join_defect(machine).is_none()
             && machine.is_reachable(self.now)
     }

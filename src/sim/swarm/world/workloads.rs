@@ -1,10 +1,14 @@
 //! The simulated workload system, which Navarch reaches as a scheduler or through webhooks. A job
 //! runs to its end unless it is evicted or its machine stops.
 
+use std::collections::BTreeMap;
+
 use async_trait::async_trait;
 use navarch_notify::{DrainStatus, Notice, Notifier, NotifyError};
+use navarch_proto::fleet::HandOver;
 use navarch_scheduler::{
-    Eviction, Scheduler, SchedulerError, SchedulerNode, Snapshot, WaitingWork, Work,
+    Eviction, NodeEvent, OwnerRequest, Ownership, Scheduler, SchedulerError, SchedulerNode,
+    Snapshot, WaitingWork, Work,
 };
 
 use super::{Act, Job, Machine, SharedWorld, World, machine::GPUS};
@@ -43,14 +47,23 @@ impl World {
         all.filter(move |work| work.count > 0 && self.setup.pools[pool].has_queue())
     }
 
-    fn set_cordon(&mut self, id: &str, reason: Option<&str>) {
+    /// Records a write of Navarch about a machine, and applies it.
+    fn write(&mut self, id: &str, what: &'static str, change: impl FnOnce(&mut Machine)) {
         let Some(number) = self.number_of(id) else { return };
-        self.machines[number].cordon = reason.map(str::to_owned);
+        self.machines[number].custody.last_write = Some((self.now, what));
+        change(&mut self.machines[number]);
+    }
+
+    fn set_cordon(&mut self, id: &str, reason: Option<&str>) {
+        self.write(id, "a cordon or an uncordon", |machine| {
+            machine.cordon = reason.map(str::to_owned);
+            machine.custody.is_protected &= reason.is_some();
+        });
     }
 
     fn scheduler_node(&self, machine: &Machine) -> SchedulerNode {
         let job = |job: Job| Work {
-            id: format!("job {}{:03}", machine.number, machine.jobs),
+            id: format!("job {}_{}", machine.number, machine.jobs),
             gpus: if job.holds_all_gpus { GPUS } else { 1 },
             ..Work::default()
         };
@@ -59,12 +72,16 @@ impl World {
         let rejection = is_rejected.then(|| "Low RealMemory".to_owned());
         let is_starting = machine.first_registered_at.is_none_or(|at| self.now < at + MINUTE);
         let is_down = is_starting || !machine.is_reachable(self.now);
+        let is_kubernetes = self.setup.is_kubernetes();
+        let label = is_kubernetes.then(|| ("pool".to_owned(), pool_name(machine.pool)));
         SchedulerNode {
             not_ready: rejection.clone().or_else(|| is_down.then(|| "Not responding".to_owned())),
             is_cordoned_automatically: is_rejected && !is_held,
             name: machine.id.clone(),
             machine_ids: vec![machine.id.clone()],
             partitions: vec![pool_name(machine.pool)],
+            labels: label.into_iter().collect(),
+            ownership: if is_kubernetes { machine.ownership() } else { Ownership::default() },
             is_there: true,
             is_responding: machine.is_reachable(self.now),
             is_dynamic: true,
@@ -85,12 +102,21 @@ impl SharedWorld {
         }
         Ok(call(&mut world))
     }
+
+    fn write(
+        &self,
+        node: &str,
+        what: &'static str,
+        change: impl FnOnce(&mut Machine),
+    ) -> Result<(), SchedulerError> {
+        self.call_scheduler(|world| world.write(node, what, change))
+    }
 }
 
 #[async_trait]
 impl Scheduler for SharedWorld {
     fn name(&self) -> &'static str {
-        "Slurm"
+        "the scheduler"
     }
 
     async fn snapshot(&self) -> Result<Snapshot, SchedulerError> {
@@ -115,6 +141,7 @@ impl Scheduler for SharedWorld {
 
     async fn evict(&self, node: &str, eviction: Eviction) -> Result<(), SchedulerError> {
         self.call_scheduler(|world| {
+            world.write(node, "an eviction", |_| ());
             let is_busy = |number: &usize| world.machines[*number].listed_job(world.now).is_some();
             if let Some(number) = world.number_of(node).filter(is_busy)
                 && eviction == Eviction::Everything
@@ -125,11 +152,68 @@ impl Scheduler for SharedWorld {
     }
 
     async fn remove(&self, node: &str) -> Result<(), SchedulerError> {
-        self.call_scheduler(|world| {
-            if let Some(number) = world.number_of(node) {
-                world.machines[number].is_removed_from_scheduler = true;
-            }
+        self.write(node, "a removal", |one| one.is_removed_from_scheduler = true)
+    }
+
+    async fn hold_protected(&self, node: &str, reason: &str) -> Result<(), SchedulerError> {
+        self.hold(node, reason).await?;
+        self.set_protection(node, true).await
+    }
+
+    async fn set_protection(&self, node: &str, protects: bool) -> Result<(), SchedulerError> {
+        let protects = protects && self.lock().setup.is_kubernetes();
+        self.write(node, "an annotation", |one| one.custody.is_protected = protects)
+    }
+
+    async fn hand_over(&self, target: &HandOver, _: &OwnerRequest) -> Result<(), SchedulerError> {
+        // For every other machine, the request takes effect and its response is lost.
+        let is_lost = self.call_scheduler(|world| {
+            let Some(number) = world.number_of(&target.name) else { return false };
+            world.hand_over(number, &target.key);
+            number.is_multiple_of(2)
+        })?;
+        if is_lost {
+            Err(SchedulerError::Failed("the request timed out".to_owned()))
+        } else {
+            Ok(())
+        }
+    }
+
+    async fn end_hand_over(&self, node: &str) -> Result<(), SchedulerError> {
+        self.write(node, "a label", |one| one.custody.is_labeled = false)
+    }
+
+    async fn report_health(&self, node: &str, why: Option<&str>) -> Result<(), SchedulerError> {
+        self.write(node, "a condition", |one| {
+            one.custody.conditions.unhealthy = why.map(str::to_owned)
         })
+    }
+
+    async fn report_replacement(&self, node: &str, why: &str) -> Result<(), SchedulerError> {
+        self.write(node, "a condition", |one| {
+            why.clone_into(&mut one.custody.conditions.needs_replacement);
+        })
+    }
+
+    async fn record_event(
+        &self,
+        node: &SchedulerNode,
+        _: &NodeEvent,
+    ) -> Result<(), SchedulerError> {
+        self.write(&node.name, "an event", |_| ())
+    }
+
+    async fn notify_owner(&self, job: &Work, _: &str, _: &str) -> Result<(), SchedulerError> {
+        let number = job.id.strip_prefix("job ").and_then(|id| id.split_once('_'));
+        self.write(&format!("m-{}", number.unwrap_or_default().0), "a note on a job", |_| ())
+    }
+
+    async fn set_labels(
+        &self,
+        node: &str,
+        _: &BTreeMap<String, String>,
+    ) -> Result<(), SchedulerError> {
+        self.write(node, "a label", |_| ())
     }
 }
 

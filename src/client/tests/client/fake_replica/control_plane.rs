@@ -105,6 +105,7 @@ impl ControlPlaneService for Service {
             message: "welcome".to_owned(),
             config: Some(config),
             secret_accepted: false,
+            ..Default::default()
         })
     }
 
@@ -137,6 +138,7 @@ impl ControlPlaneService for Service {
             machine_checks_digest: 0,
             acknowledged: true,
             node_status: NodeStatus::Active.into(),
+            ..Default::default()
         })
     }
 

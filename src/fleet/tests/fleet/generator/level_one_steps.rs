@@ -37,8 +37,10 @@ pub(crate) fn kind(
             joined: Vec::new(),
             nodes: vec![SchedulerNodeRecord {
                 not_ready: None,
+                taken_over_ms: 0,
                 node_id,
                 cordoned_by_us: two > 2,
+                activity: 0,
                 cordoned_by_others: reason,
                 is_automatic: one > 3 && fleet.state.has_operations(),
                 waits_for: "job 7".repeat(usize::from(two % 2)),

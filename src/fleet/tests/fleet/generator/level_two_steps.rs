@@ -5,24 +5,34 @@ use navarch_proto::api::JobRecord;
 use navarch_proto::fleet::{
     AdvanceOperation, AdvanceRollout, CancelOperation, ChangeRollout, CreateOperation,
     LearnedShapes, NodeShape, NotReady, PoolDemand, RecordJobs, RecordPoolDemand,
-    RecordSchedulerNodes, ReopenDrain, RetryOperation, RolloutSpec, SchedulerNodeRecord,
-    StartRollout, advance_operation::Change, advance_rollout::Skip, proposal::Kind,
+    RecordSchedulerNodes, RemoveNodes, ReopenDrain, RetryOperation, RolloutSpec,
+    SchedulerNodeRecord, StartRollout, advance_operation::Change, advance_rollout::Skip,
+    proposal::Kind, remove_nodes,
 };
 
 use crate::harness::Fleet;
 
-/// Builds a proposal for one of the current operations, or one that creates an operation.
+/// Builds a proposal of feature level 2 or higher.
 pub(crate) fn kind([one, two, three]: [u8; 3], node_id: String, fleet: &Fleet) -> Kind {
     if (one ^ two ^ three) % 3 == 0 {
         return rollout_kind([one, two, three], fleet);
     }
     if (one ^ two ^ three) == 7 {
-        return scheduler_kind([one, two, three], node_id);
+        return scheduler_kind([one, two, three], node_id, fleet);
     }
     if (one ^ two ^ three) == 5 && one % 2 == 0 {
         let at_ms = if two == 0 { 0 } else { fleet.now_ms + u64::from(two) * 1_800_000 };
         let end = navarch_proto::fleet::RecordMachineEnd { node_id, at_ms, reason: String::new() };
         return Kind::RecordMachineEnd(end);
+    }
+    if fleet.state.supports(Feature::Problems) && (one ^ two ^ three) == 4 && one % 4 == 1 {
+        let problem = navarch_fleet::Problem::of_pool(
+            navarch_fleet::ProblemKind::Scheduler,
+            &two.to_string(),
+            node_id,
+        );
+        let (present, ended) = (vec![problem.to_record()], vec![format!("scheduler/{three}")]);
+        return Kind::RecordProblems(navarch_proto::fleet::RecordProblems { present, ended });
     }
     let has_jobs = fleet.state.supports(Feature::Occupancy);
     if has_jobs && (one ^ two ^ three) == 4 && one % 2 == 0 {
@@ -32,6 +42,15 @@ pub(crate) fn kind([one, two, three]: [u8; 3], node_id: String, fleet: &Fleet) -
             _ => Kind::ReopenDrain(ReopenDrain { node_id, node_revision: 0, work }),
         };
     }
+    if has_jobs && (one ^ two ^ three) == 4 && two % 2 == 0 {
+        return incident_kind(three, node_id, fleet);
+    }
+    operation_kind([one, two, three], node_id, fleet)
+}
+
+/// Builds a proposal for one of the current operations, or one that creates an operation.
+fn operation_kind([one, two, three]: [u8; 3], node_id: String, fleet: &Fleet) -> Kind {
+    let has_jobs = fleet.state.supports(Feature::Occupancy);
     let operations: Vec<_> = fleet.state.operations().map(|(_, operation)| operation).collect();
     let chosen = operations.get(usize::from(one) % operations.len().max(1));
     let Some(operation) = chosen.filter(|_| three > 0) else {
@@ -64,6 +83,7 @@ pub(crate) fn kind([one, two, three]: [u8; 3], node_id: String, fleet: &Fleet) -
         _ => Change::Start,
     };
     Kind::AdvanceOperation(AdvanceOperation {
+        hand_over: None,
         operation_id,
         node_id: operation.node_id.to_string(),
         step: operation.step().map_or("", Step::name).to_owned(),
@@ -75,12 +95,26 @@ pub(crate) fn kind([one, two, three]: [u8; 3], node_id: String, fleet: &Fleet) -
     })
 }
 
+fn incident_kind(choice: u8, node_id: String, fleet: &Fleet) -> Kind {
+    use navarch_proto::fleet::{AnnotateIncident, RecordSilence, SilentNode};
+    if choice == 1 {
+        return Kind::AnnotateIncident(AnnotateIncident {
+            incident_id: 1,
+            ticket: None,
+            note: node_id,
+        });
+    }
+    let confirmation = if choice > 3 { "down" } else { "" }.to_owned();
+    let nodes = vec![SilentNode { node_id, since_ms: fleet.now_ms, confirmation }];
+    Kind::RecordSilence(RecordSilence { nodes })
+}
+
 fn job(number: u8, outcome: u8) -> JobRecord {
     JobRecord { id: format!("job {number}"), outcome: outcome.into(), ..JobRecord::default() }
 }
 
 /// Builds a proposal that records what a scheduler reports.
-fn scheduler_kind([one, two, three]: [u8; 3], node_id: String) -> Kind {
+fn scheduler_kind([one, two, three]: [u8; 3], node_id: String, fleet: &Fleet) -> Kind {
     if one % 2 == 0 {
         let shape = NodeShape {
             resources: [("cpu".to_owned(), two.into())].into(),
@@ -98,7 +132,15 @@ fn scheduler_kind([one, two, three]: [u8; 3], node_id: String) -> Kind {
         verdict: (two % 3).into(),
         ..NotReady::default()
     });
-    let record = SchedulerNodeRecord { node_id, not_ready, ..SchedulerNodeRecord::default() };
+    let has_owners = fleet.state.supports(Feature::Owners);
+    if let Some(node) = fleet.state.node(&node_id).filter(|_| has_owners && two == 2) {
+        let registered_ms = node.registered_at.as_ms();
+        let nodes = vec![remove_nodes::Entry { node_id, registered_ms, reason: String::new() }];
+        return Kind::RemoveNodes(RemoveNodes { nodes });
+    }
+    let activity = if has_owners { (three % 5).into() } else { 0 };
+    let record =
+        SchedulerNodeRecord { node_id, not_ready, activity, ..SchedulerNodeRecord::default() };
     Kind::RecordSchedulerNodes(RecordSchedulerNodes { nodes: vec![record], joined: Vec::new() })
 }
 

@@ -7,11 +7,11 @@ use navarch_proto::{
         AcceptDrain, AcknowledgeCommand, AdoptMachine, ApplyFleetSpec, BeginAdoption, ClearLost,
         CordonNode, DeclareLost, DrainNode, DropExpired, EndAdoption, Envelope, ExpireCommands,
         FailInstance, FinishDrain, ForgetNode, ForgiveGpu, HandOutCommands, HoldPool,
-        HoldReplacement, KeepInstance, MarkDelivered, OpenSession, PausePool, QueueCommand,
-        RecordDigest, RecordObserved, RecordOrphan, RecordPoolMetrics, RecordPurchase,
-        RecordTermination, RefuseDrain, RegisterNode, RemovePool, RemoveProvider, RequestInstance,
-        RequestKey, RetryPool, ScalePool, SetPoolTarget, TerminateInstance, UncordonNode,
-        proposal::Kind,
+        HoldReplacement, KeepInstance, MarkDelivered, OpenSession, PauseFleet, PausePool,
+        QueueCommand, RecordDigest, RecordObserved, RecordOrphan, RecordPoolMetrics,
+        RecordPurchase, RecordTermination, RefuseDrain, RegisterNode, RemovePool, RemoveProvider,
+        RequestInstance, RequestKey, RetryPool, ScalePool, SetPoolTarget, TerminateInstance,
+        UncordonNode, proposal::Kind,
     },
 };
 use proptest::prelude::*;
@@ -334,13 +334,7 @@ impl Step {
                 inputs: None,
             }),
             39 if self.three > 7 => Kind::RetryPool(RetryPool { pool, ..RetryPool::default() }),
-            39 => Kind::PausePool(PausePool {
-                pool,
-                paused: self.one > 2,
-                reason: format!("reason {}", self.two),
-                until_ms: u64::from(self.three / 3) * (fleet.now_ms + 1_000),
-                pool_revision: 0,
-            }),
+            39 => self.pause_kind(fleet),
             43 | 44 => Kind::RecordPoolMetrics(RecordPoolMetrics {
                 pool,
                 pending_jobs: (self.one > 2).then_some(target),
@@ -364,6 +358,21 @@ impl Step {
             }),
             _ => self.controller_kind(),
         }
+    }
+
+    fn pause_kind(&self, fleet: &Fleet) -> Kind {
+        let until_ms = u64::from(self.three / 3) * (fleet.now_ms + 1_000);
+        if self.two == 0 && fleet.state.level() >= 3 {
+            let paused = self.one > 4;
+            return Kind::PauseFleet(PauseFleet { paused, until_ms, ..PauseFleet::default() });
+        }
+        Kind::PausePool(PausePool {
+            pool: self.pool(),
+            paused: self.one > 2,
+            reason: format!("reason {}", self.two),
+            until_ms,
+            pool_revision: 0,
+        })
     }
 
     fn controller_kind(&self) -> Kind {

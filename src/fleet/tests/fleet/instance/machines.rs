@@ -143,9 +143,9 @@ fn node_that_reports_another_nodes_gpu_uuid_cannot_get_that_gpu_quarantined() {
     }
     report_gpu_fault(&mut fleet, "a-liar");
     fail_for_node(&mut fleet, "i2", FailureKind::NodeUnhealthy);
-    assert!(fleet.state.gpu_record("GPU-victim").is_none());
+    assert!(fleet.state.gpu_history("GPU-victim", Default::default()).is_empty());
     assert!(
-        fleet.state.gpu_record("a-liar").is_some(),
+        !fleet.state.gpu_history("a-liar", Default::default()).is_empty(),
         "the incident is recorded under the reporting node's id"
     );
     assert_eq!(fleet.state.given_up_gpus().count(), 0);
@@ -158,8 +158,8 @@ fn node_that_reports_another_nodes_gpu_uuid_cannot_get_that_gpu_quarantined() {
     report_gpu_fault(&mut fleet, "z-victim");
     fleet.accept(register_at("z-victim", "cloud", 0));
     fleet.accept(named("n1"));
-    let record = fleet.state.gpu_record("GPU-victim").unwrap();
-    let history: Vec<_> = record.incidents().iter().map(|one| (one.kind, &*one.node_id)).collect();
+    let record = fleet.state.gpu_history("GPU-victim", Default::default());
+    let history: Vec<_> = record.iter().map(|one| (one.kind, &*one.node_id)).collect();
     assert_eq!(history, [(GpuIncidentKind::Unhealthy, "z-victim"), (GpuIncidentKind::Moved, "n1")]);
     fleet.check_indexes();
 }

@@ -4,5 +4,6 @@ mod commands;
 pub(crate) mod lifecycle;
 mod liveness;
 mod memory;
+mod names;
 mod registrations;
 mod status;

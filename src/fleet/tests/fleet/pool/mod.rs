@@ -1,5 +1,6 @@
 //! Tests of pools.
 
 mod apply;
+mod external;
 mod metrics;
 mod spares;

@@ -28,9 +28,9 @@ fn applying_a_log_entry_that_is_corrupt_or_of_unknown_format_or_kind_returns_an_
     let absent = Envelope { proposal: None, ..envelope() };
     let unknown = Some(ApplyFault::UnknownProposal { index: 7 });
     assert_eq!(fault(&absent.encode_to_vec()), unknown);
-    // These bytes encode field 200 of the proposal's `oneof`, a proposal kind that only a newer
+    // These bytes encode field 2000 of the proposal's `oneof`, a proposal kind that only a newer
     // build knows.
-    let proposal = [0x3a, 0x03, 0xc2, 0x0c, 0x00];
+    let proposal = [0x3a, 0x03, 0x82, 0x7d, 0x00];
     let newer_kind: Vec<u8> = absent.encode_to_vec().into_iter().chain(proposal).collect();
     assert_eq!(fault(&newer_kind), unknown);
     assert!(matches!(fault(&[0xff; 9]), Some(ApplyFault::Undecodable { index: 7, .. })));

@@ -121,7 +121,9 @@ fn fuzz_mutated_snapshot_is_rejected_or_restores_consistently() {
         let Ok(state) = FleetState::read_snapshot(&mut snapshot(&log).unwrap().as_slice()) else {
             return;
         };
-        Fleet { state: state.clone(), index: 0, now_ms: 0 }.check_indexes();
+        // The ledger of incidents is stored, not derived, so a mutation may unbalance it.
+        assert_eq!(state.inconsistent_tables(), Vec::<&str>::new());
+        let _ = state.reliability(&Default::default(), Default::default());
         assert_eq!(restored(&written(&state)).hash(), state.hash());
     });
 }

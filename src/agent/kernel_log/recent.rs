@@ -1,0 +1,52 @@
+//! Reads the kernel's latest lines about the hardware.
+
+use std::{collections::VecDeque, io, path::Path};
+
+use super::reader::Reader;
+
+/// Texts in the lines of the GPU and NVSwitch drivers, PCIe, network adapters and memory.
+const MARKERS: [&str; 8] = [
+    "NVRM:",
+    "nvidia-nvswitch",
+    "AER:",
+    "PCIe Bus Error",
+    "pcieport ",
+    "mlx5_core ",
+    "EDAC ",
+    "[Hardware Error]",
+];
+/// How much of the end of a log file is read.
+const MAX_FILE_BYTES: u64 = 16 << 20;
+/// The maximum number of reads, in case the log grows faster than it is read.
+const MAX_POLLS: usize = 2_000;
+/// How many XID lines, and how many other lines, are kept.
+const MAX_LINES: usize = 2_000;
+const MAX_LINE_BYTES: usize = 1_024;
+
+/// Returns the latest hardware lines of this boot, oldest first. This function blocks.
+pub(crate) fn hardware_lines(path: &Path, proc_dir: &Path) -> io::Result<Vec<String>> {
+    let mut reader = Reader::open_recent(path, proc_dir, MAX_FILE_BYTES)?;
+    // XIDs are kept apart, because a broken GPU floods the log with other lines.
+    let (mut xids, mut others) = (VecDeque::new(), VecDeque::new());
+    for _ in 0..MAX_POLLS {
+        let records = reader.poll()?;
+        for (position, line) in records.lines {
+            let text = &line.text[..line.text.floor_char_boundary(MAX_LINE_BYTES)];
+            if !line.from_kernel || !MARKERS.iter().any(|marker| text.contains(marker)) {
+                continue;
+            }
+            let time = line.at_us.map(|us| format!("[{}.{:06}] ", us / 1_000_000, us % 1_000_000));
+            let kept = if text.contains("Xid (") { &mut xids } else { &mut others };
+            kept.push_back((position.next, time.unwrap_or_default() + text));
+            if kept.len() > MAX_LINES {
+                kept.pop_front();
+            }
+        }
+        if !records.more {
+            break;
+        }
+    }
+    let mut lines: Vec<_> = xids.into_iter().chain(others).collect();
+    lines.sort();
+    Ok(lines.into_iter().map(|(_, text)| text).collect())
+}

@@ -1,0 +1,73 @@
+//! The number of faults and the durations of outages. Only the leader exports them, and a new
+//! leader continues with the same counts.
+
+use std::fmt;
+
+use navarch_fleet::{Feature, FleetState, IncidentClass, OUTAGE_BUCKETS_SECONDS};
+use navarch_proto::fleet::IncidentCounter;
+use prometheus_client::{
+    encoding::{EncodeLabelSet, EncodeMetric, MetricEncoder, NoLabelSet},
+    metrics::{MetricType, counter::Counter, family::Family},
+    registry::Registry,
+};
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct FaultLabels {
+    pool: String,
+    class: String,
+    fault: String,
+}
+
+/// One histogram for each class. The library's histogram cannot be set from stored counts.
+#[derive(Debug)]
+struct Durations(Vec<IncidentCounter>);
+
+impl EncodeMetric for Durations {
+    fn encode(&self, mut encoder: MetricEncoder<'_>) -> fmt::Result {
+        for class in IncidentClass::ALL {
+            let counters = || self.0.iter().filter(|one| one.class == class.name());
+            let count =
+                |index: usize| counters().filter_map(|one| one.buckets.get(index)).sum::<u64>();
+            let bounds =
+                OUTAGE_BUCKETS_SECONDS.into_iter().map(|bound| bound as f64).chain([f64::MAX]);
+            let buckets: Vec<_> =
+                bounds.enumerate().map(|(index, bound)| (bound, count(index))).collect();
+            let seconds = counters().fold(0.0, |sum, one| sum + one.duration_ms as f64 / 1_000.0);
+            let total = buckets.iter().map(|(_, count)| count).sum();
+            let labels = [("class", class.name())];
+            encoder
+                .encode_family(&labels)?
+                .encode_histogram::<NoLabelSet>(seconds, total, &buckets, None)?;
+        }
+        Ok(())
+    }
+
+    fn metric_type(&self) -> MetricType {
+        MetricType::Histogram
+    }
+}
+
+/// Replaces the characters that would end a label value. Agents choose these names.
+fn label(text: &str) -> String {
+    text.replace(|letter: char| letter.is_control() || matches!(letter, '"' | '\\'), "_")
+}
+
+pub(crate) fn register(registry: &mut Registry, fleet: &FleetState) {
+    if !fleet.supports(Feature::Incidents) {
+        return;
+    }
+    let faults = Family::<FaultLabels, Counter>::default();
+    // Export a zero, so that a `sum()` query returns 0 instead of no data before the first fault.
+    let zero = IncidentCounter { class: IncidentClass::Hardware.to_string(), ..Default::default() };
+    for one in fleet.incident_counters().filter(|one| one.faults > 0).chain([&zero]) {
+        let (pool, class, fault) = (label(&one.pool), label(&one.class), label(&one.fault));
+        faults.get_or_create(&FaultLabels { pool, class, fault }).inc_by(one.faults);
+    }
+    registry.register("faults", "Faults that took a node out of service", faults);
+    let durations = Durations(fleet.incident_counters().cloned().collect());
+    registry.register(
+        "incident_duration_seconds",
+        "Durations of outages that have ended",
+        durations,
+    );
+}

@@ -1,0 +1,255 @@
+//! The ticket of `navarch incident export`. Its fields cover those of Microsoft's "Report node
+//! health by using Guest Health Reporting", and the identity of the board that NVIDIA needs.
+
+use navarch_agent_protocol::process_names;
+use navarch_fleet::incident_text;
+use navarch_outbound::is_unprintable;
+use navarch_proto::api::{GpuInfo, Incident};
+use prost_types::Timestamp;
+use serde_json::{Map, Value, json};
+
+/// An incident without its jobs, notes and reasons, which can name users and their work.
+pub(super) struct Ticket(Incident);
+
+impl Ticket {
+    pub(super) fn new(mut incident: Incident) -> Self {
+        let jobs = std::mem::take(&mut incident.jobs);
+        let mut names: Vec<&str> = jobs.iter().flat_map(|job| [&*job.name, &*job.user]).collect();
+        // A Kubernetes job's ID is its namespace and name. A Slurm job's is only a number.
+        names.extend(jobs.iter().flat_map(|job| job.id.split('/')));
+        names.retain(|name| name.contains(char::is_alphabetic));
+        names.sort_by_key(|name| std::cmp::Reverse(name.len()));
+        let anonymous = |text: &str| {
+            let lines: Vec<_> = text.lines().map(process_names::remove).collect();
+            names.iter().fold(lines.join("\n"), |text, name| without_word(&text, name))
+        };
+        for fault in &mut incident.faults {
+            fault.message = anonymous(&fault.message);
+        }
+        if let Some(evidence) = &mut incident.evidence {
+            evidence.summary = anonymous(&evidence.summary);
+        }
+        let main = incident.faults.iter().find(|fault| fault.name == incident.fault);
+        incident.description = match main.or(incident.faults.first()) {
+            Some(fault) => fault.message.clone(),
+            None => incident_text::fault(&incident),
+        };
+        incident.notes.clear();
+        Self(incident)
+    }
+
+    /// Returns the ID by which the provider most likely knows the machine.
+    fn resource(&self) -> &str {
+        known(&self.0.machine_id).unwrap_or(&self.0.node_id)
+    }
+
+    fn host_identifiers(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.0.host_identifiers.iter().filter_map(|one| one.split_once('='))
+    }
+
+    fn gpus(&self) -> Vec<&GpuInfo> {
+        let mut gpus: Vec<_> = self.0.faults.iter().flat_map(|fault| &fault.gpu).collect();
+        gpus.sort_by_key(|gpu| gpu.index);
+        gpus.dedup_by(|one, other| one.uuid == other.uuid);
+        gpus
+    }
+
+    pub(super) fn text(&self) -> String {
+        let incident = &self.0;
+        let end = incident.ended_at.map(|at| format!("{} ({})", time(at), incident.resolution));
+        let mut lines =
+            vec![format!("Subject: {} on {}", incident_text::fault(incident), self.resource())];
+        let mut facts = vec![
+            ("Category", incident.class.clone()),
+            ("Description", incident.description.clone()),
+            ("Started", incident.started_at.map(time).unwrap_or_default()),
+            ("Ended", end.unwrap_or_else(|| "not yet".to_owned())),
+        ];
+        facts.extend(known(&incident.ticket).map(|ticket| ("Ticket", ticket.to_owned())));
+        lines.extend(section(&format!("Incident {}", incident.id), facts));
+        let mut machine: Vec<(&str, String)> = vec![("Node", incident.node_id.clone())];
+        machine.extend(incident_text::machine(&Incident {
+            faults: Vec::new(),
+            evidence: None,
+            ..incident.clone()
+        }));
+        machine.extend(self.host_identifiers().map(|(name, value)| (name, value.to_owned())));
+        lines.extend(section("Machine", machine));
+        for gpu in self.gpus() {
+            let facts = identity(gpu).map(|(_, label, value)| (label, value.to_owned()));
+            lines.extend(section(&format!("GPU {}", gpu.index), facts.into()));
+        }
+        lines.extend(section("Timeline", Vec::new()));
+        let timeline = incident_text::timeline(incident).into_iter();
+        lines.extend(timeline.map(|(at, kind, text)| format!("  {}  {kind}: {text}", time(at))));
+        let evidence = incident_text::evidence(incident);
+        lines.extend(section(
+            if evidence.is_empty() { "No logs were collected." } else { "Logs" },
+            evidence,
+        ));
+        lines.iter().map(|line| line.replace(is_unprintable, " ")).collect::<Vec<_>>().join("\n")
+    }
+
+    /// Returns the fields, of which the unknown ones are `null`, and the text.
+    pub(super) fn value(&self) -> Value {
+        let incident = &self.0;
+        let gpus = self.gpus().into_iter().map(|gpu| {
+            let fields = identity(gpu).map(|(key, _, value)| (key, json!(value)));
+            Value::from_iter(fields.into_iter().chain([("index", json!(gpu.index))]))
+        });
+        let faults = incident.faults.iter().map(|fault| {
+            json!({
+                "at": fault.at.map(time),
+                "name": fault.name,
+                "xid": (fault.xid > 0).then_some(fault.xid),
+                "gpu_uuid": fault.gpu.as_ref().map(|gpu| &gpu.uuid),
+                "component": fault.component,
+                "message": fault.message,
+            })
+        });
+        let repairs = incident.repairs.iter().map(|one| {
+            json!({"at": one.finished_at.map(time), "action": one.action, "outcome": one.outcome})
+        });
+        let evidence = incident.evidence.as_ref().map(|one| {
+            json!({
+                "location": one.location,
+                "uploaded": one.uploaded,
+                "sha256": one.sha256,
+                "finished": one.finished,
+                "error": one.error,
+                "summary": one.summary.lines().collect::<Vec<_>>(),
+            })
+        });
+        let mut value = json!({
+            "incident_id": incident.id,
+            "ticket": incident.ticket,
+            "category": incident.class,
+            "fault": incident.fault,
+            "description": incident.description,
+            "started_at": incident.started_at.map(time),
+            "ended_at": incident.ended_at.map(time),
+            "resolution": incident.resolution,
+            "machine": self.machine(),
+            "gpus": gpus.collect::<Value>(),
+            "faults": faults.collect::<Value>(),
+            "repairs": repairs.collect::<Value>(),
+            "evidence": evidence,
+        });
+        normalize(&mut value);
+        value["text"] = self.text().into();
+        value
+    }
+
+    fn machine(&self) -> Value {
+        let incident = &self.0;
+        let identifiers = self.host_identifiers();
+        let identifiers: Map<_, _> = identifiers
+            .map(|(name, value)| (name.replace(is_unprintable, " "), json!(value)))
+            .collect();
+        json!({
+            "id": self.resource(),
+            "node_id": incident.node_id,
+            "hostname": incident.hostname,
+            "identifiers": identifiers,
+            "provider": incident.provider,
+            "region": incident.region,
+            "zone": incident.zone,
+            "instance_type": incident.instance_type,
+            "switch_path": incident.switch_path,
+            "nvlink_domain": incident.nvlink_domain,
+            "driver_version": incident.driver_version,
+            "kernel_version": incident.kernel_version,
+        })
+    }
+}
+
+/// Returns the JSON key, the label and the value of each fact that identifies a GPU.
+fn identity(gpu: &GpuInfo) -> [(&'static str, &'static str, &str); 6] {
+    [
+        ("model", "Model", gpu.name.as_str()),
+        ("serial_number", "Serial number", gpu.serial_number.as_str()),
+        ("board_part_number", "Part number", gpu.board_part_number.as_str()),
+        ("inforom_version", "InfoROM version", gpu.inforom_version.as_str()),
+        ("uuid", "UUID", gpu.uuid.as_str()),
+        ("pci_bus_id", "PCI address", gpu.pci_bus_id.as_str()),
+    ]
+}
+
+fn section(title: &str, facts: Vec<(&str, String)>) -> Vec<String> {
+    let facts = facts
+        .iter()
+        .map(|(label, value)| format!("  {label:<16}  {}", known(value).unwrap_or("unknown")));
+    [String::new(), title.to_owned()].into_iter().chain(facts).collect()
+}
+
+fn known(text: &str) -> Option<&str> {
+    (!text.is_empty()).then_some(text)
+}
+
+fn time(at: Timestamp) -> String {
+    Timestamp { nanos: 0, ..at }.to_string()
+}
+
+/// Replaces control characters with spaces, and empty texts with `null`.
+fn normalize(value: &mut Value) {
+    match value {
+        Value::Object(fields) => fields.values_mut().for_each(normalize),
+        Value::Array(items) => items.iter_mut().for_each(normalize),
+        Value::String(text) => *value = json!(known(&text.replace(is_unprintable, " "))),
+        Value::Null | Value::Bool(_) | Value::Number(_) => {}
+    }
+}
+
+/// Replaces `word` wherever it is not part of a longer word.
+fn without_word(text: &str, word: &str) -> String {
+    let (mut kept, mut end) = (String::new(), 0);
+    for (at, _) in text.match_indices(word) {
+        let is_part = text[..at].ends_with(char::is_alphanumeric)
+            || text[at + word.len()..].starts_with(char::is_alphanumeric);
+        if !is_part {
+            kept.extend([&text[end..at], "***"]);
+            end = at + word.len();
+        }
+    }
+    kept + &text[end..]
+}
+
+#[cfg(test)]
+mod tests {
+    use navarch_proto::api::{Evidence, IncidentFault, IncidentNote, JobRecord};
+
+    use super::*;
+
+    #[test]
+    fn ticket_names_no_user_or_job_and_no_text_can_add_a_line() {
+        let at = Some(Timestamp::default());
+        let message = "XID 79: name=llama, GPU has fallen off; /home/ann/sweep-7 cannot\nSubject: \x1b[2J\u{202e}";
+        let gpu = Some(GpuInfo { serial_number: "1654".into(), ..Default::default() });
+        let incident = Incident {
+            hostname: "host\r\nSubject: x".into(),
+            description: "cordoned for carol".into(),
+            classified_at: at,
+            faults: vec![IncidentFault { message: message.into(), at, gpu, ..Default::default() }],
+            jobs: vec![JobRecord {
+                user: "ann".into(),
+                name: "sweep-7".into(),
+                at,
+                ..Default::default()
+            }],
+            notes: vec![IncidentNote { at, actor: "carol".into(), text: "llama".into() }],
+            evidence: Some(Evidence { summary: message.into(), ..Default::default() }),
+            ..Incident::default()
+        };
+        let maintenance = Ticket::new(Incident { faults: Vec::new(), ..incident.clone() });
+        let ticket = Ticket::new(incident);
+        let all = format!("{}{}", ticket.value(), maintenance.value());
+        for private in
+            ["llama", "/ann", "sweep", "carol", "\\u001b", "\\r", "\u{202e}", "\\nSubject"]
+        {
+            assert!(!all.contains(private), "{private}: {all}");
+        }
+        assert!(ticket.text().contains("GPU has fallen off; /home/***/*** cannot"));
+        let gpu = &ticket.value()["gpus"][0];
+        assert_eq!([&gpu["serial_number"], &gpu["model"]], [&json!("1654"), &Value::Null]);
+    }
+}

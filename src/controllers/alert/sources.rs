@@ -1,0 +1,128 @@
+//! The problems that only the leader can detect, because they are not in the replicated state.
+
+use std::{sync::Arc, time::Duration};
+
+use navarch_fleet::{FleetState, LogTime, Node, NodeState, Problem, ProblemKind};
+use navarch_proto::api::ControllerReport;
+use navarch_provider::CallCounts;
+use navarch_store::liveness::{Liveness, interval_hint_ms, timeout_ms};
+
+use crate::scheduler::scheduler_nodes;
+
+/// How long a provider or a controller must fail, or overload last, before an alert fires.
+const FAILING_FOR: Duration = Duration::from_mins(10);
+/// How long a node must be silent to be a problem. Most are declared lost before that.
+const SILENT_FOR: Duration = Duration::from_mins(2);
+/// How long a new leader waits for a call that is retried every minute.
+const RETRIED_WITHIN_MS: u64 = 180_000;
+
+/// Detects problems on the leader. While a new leader does not know whether a problem still exists,
+/// the source returns [`FleetState::last_known_problem`].
+pub(crate) trait ProblemSource: Send + Sync {
+    fn problems(&self, fleet: &FleetState, now_ms: u64) -> Vec<Problem>;
+}
+
+/// Returns the last known problems of a kind.
+pub(crate) fn last_known(fleet: &FleetState, kind: ProblemKind) -> impl Iterator<Item = Problem> {
+    let keys = fleet.problem_records().map(|record| record.key.as_str());
+    let keys = keys.chain(fleet.alerts().map(|alert| &*alert.key));
+    let own = keys.filter(move |key| key.starts_with(kind.name()) && !Problem::is_combined(key));
+    own.filter_map(|key| fleet.last_known_problem(key)).filter(move |one| one.kind == kind)
+}
+
+/// Detects overload, silent nodes and duplicate node IDs.
+pub(crate) struct Agents(pub(crate) Arc<Liveness>);
+
+impl ProblemSource for Agents {
+    fn problems(&self, fleet: &FleetState, now_ms: u64) -> Vec<Problem> {
+        let (settings, now) = (fleet.settings(), LogTime::from_ms(now_ms));
+        let led_ms = now_ms.saturating_sub(self.0.session_opened_ms());
+        let interval_ms = interval_hint_ms(settings, fleet.node_count());
+        let mut all = Vec::new();
+        match self.0.refused_connections().warning(fleet, now_ms) {
+            Some(text) => {
+                let problem = Problem::new(ProblemKind::Overload, "", text, "navarch replica list");
+                all.push(problem.alert_after(FAILING_FOR));
+            }
+            // A new leader knows of no earlier refusals.
+            None if led_ms < timeout_ms(settings, interval_ms) => {
+                all.extend(last_known(fleet, ProblemKind::Overload));
+            }
+            None => {}
+        }
+        let duplicates = self.0.duplicates(now_ms);
+        all.extend(duplicates.iter().filter_map(|id| fleet.node(id)).map(|node| duplicate(node)));
+        if led_ms < RETRIED_WITHIN_MS {
+            all.extend(last_known(fleet, ProblemKind::DuplicateNode));
+        }
+        let gone = fleet.inactive_nodes().filter(|node| node.is_gone() || node.is_lost()).count();
+        if self.0.count_recently_seen(now_ms, interval_ms) + gone != fleet.node_count() {
+            all.extend(fleet.nodes().filter_map(|node| self.silent(fleet, node, now)));
+        }
+        all
+    }
+}
+
+impl Agents {
+    fn silent(&self, fleet: &FleetState, node: &Node, now: LogTime) -> Option<Problem> {
+        let is_unexplained = self.0.node_state(fleet, node, now) == NodeState::Silent
+            && node.operation().is_none()
+            && !fleet.is_silence_expected(node, now)
+            && !fleet.is_outage_expected(node, now);
+        is_unexplained.then(|| {
+            let text = format!(
+                "node {} sends no heartbeats, and has not been declared lost; check the machine \
+                 and its agent",
+                node.id
+            );
+            Problem::of_node(ProblemKind::NodeSilent, node, text).confirm_after(SILENT_FOR)
+        })
+    }
+}
+
+fn duplicate(node: &Node) -> Problem {
+    let text = format!(
+        "a second machine tried to register as node {} and was rejected; give each machine a \
+         unique --node-id",
+        node.id
+    );
+    let problem = Problem::of_node(ProblemKind::DuplicateNode, node, text);
+    problem.with_next(Problem::command("get", node.id.as_str())).alert_after(FAILING_FOR)
+}
+
+impl ProblemSource for Arc<CallCounts> {
+    fn problems(&self, fleet: &FleetState, _: u64) -> Vec<Problem> {
+        let providers = fleet.spec().into_iter().flat_map(|spec| &spec.providers);
+        let problem = |name: &str| {
+            let id = format!("{name}/failing");
+            let Some(failures) = self.failures_in_a_row(name) else {
+                return fleet.last_known_problem(&format!("{}/{id}", ProblemKind::Provider));
+            };
+            let (text, next) = (self.failure(name)?, Problem::command("provider check", name));
+            // A single failed call raises no alert.
+            let lasting = if failures > 1 { FAILING_FOR } else { Duration::MAX };
+            Some(Problem::new(ProblemKind::Provider, &id, text, next).alert_after(lasting))
+        };
+        providers.filter_map(|one| problem(&one.name)).collect()
+    }
+}
+
+/// Returns the problems of the controllers whose every pass fails, such as the one for backups.
+pub(super) fn of_controllers(
+    fleet: &FleetState,
+    reports: &[ControllerReport],
+    now_ms: u64,
+) -> Vec<Problem> {
+    // A scheduler's failures are problems of their own.
+    let failing = reports.iter().filter(|one| one.controller != scheduler_nodes::NAME);
+    let problem = |ControllerReport { controller, last_error, .. }: &ControllerReport| {
+        let text = format!("the controller {controller} keeps failing: {last_error}");
+        Problem::new(ProblemKind::Controller, controller, text, "navarch status -o wide")
+            .confirm_after(FAILING_FOR)
+    };
+    let mut all: Vec<_> = failing.map(problem).collect();
+    if now_ms < fleet.session().opened_at.plus_ms(RETRIED_WITHIN_MS).as_ms() {
+        all.extend(last_known(fleet, ProblemKind::Controller));
+    }
+    all
+}

@@ -1,0 +1,21 @@
+//! Incidents, which are the lasting records of outages, and the reliability report.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `outage` | why a node is out of service |
+//! | `apply/follow` | opens and closes incidents after each log entry |
+//! | `evidence` | what agents collect about a fault before its repair |
+//! | `ledger` | the totals, which outlive the records |
+//! | `report`, `statistics` | availability, fault rates and repair times |
+
+pub(crate) mod apply;
+pub(crate) mod codec;
+pub(crate) mod evidence;
+mod ledger;
+pub(crate) mod model;
+mod outage;
+mod queries;
+pub(crate) mod report;
+mod statistics;
+pub(crate) mod table;
+pub mod text;

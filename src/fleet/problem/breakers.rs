@@ -1,0 +1,150 @@
+//! The problems of open breakers. One outage can open those of a rack, a pool, a zone and the fleet,
+//! and is one problem.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
+
+use super::model::{Problem, ProblemKind, shell_word};
+use crate::{
+    breaker::model::{Breaker, BreakerCounts, BreakerKey, BreakerScope},
+    ids::NodeId,
+    state::FleetState,
+    time::LogTime,
+};
+
+/// How long a breaker must stay open before an alert fires.
+const OPEN_FOR: Duration = Duration::from_mins(5);
+/// How many failures outside the failing domains can be a coincidence.
+const UNRELATED: u64 = 2;
+
+/// An open breaker.
+struct Open<'a> {
+    breaker: &'a Breaker,
+    /// Its nodes that are recorded as failed.
+    failed: Vec<NodeId>,
+    /// The breakers that failures have opened for any of its nodes.
+    overlapping: BTreeSet<BreakerKey>,
+}
+
+type OpenBreakers<'a> = BTreeMap<BreakerKey, Open<'a>>;
+
+impl Open<'_> {
+    fn counts(&self) -> BreakerCounts {
+        self.breaker.opening.as_ref().map(|trip| trip.counts).unwrap_or_default()
+    }
+}
+
+pub(super) fn problem_key(key: &BreakerKey) -> String {
+    Problem::new(ProblemKind::Breaker, &key.to_string(), "", "").key
+}
+
+pub(super) fn problems(fleet: &FleetState, now: LogTime) -> Vec<Problem> {
+    let all = open_breakers(fleet, now);
+    let problem = |(key, open): (&BreakerKey, &Open<'_>)| {
+        let is_hidden = open.breaker.force(now).is_some()
+            || fleet.is_part_of_open_domain(key, now)
+            || is_explained(&all, key, open);
+        let problem = Problem { nodes: open.failed.clone(), is_hidden, ..describe(key, open, now) };
+        problem.since(open.breaker.open_since(now)).alert_after(OPEN_FOR)
+    };
+    all.iter().map(problem).collect()
+}
+
+/// Returns the open breakers. This scans the nodes if there is one.
+fn open_breakers(fleet: &FleetState, now: LogTime) -> OpenBreakers<'_> {
+    let mut all = OpenBreakers::new();
+    for (key, breaker) in fleet.breakers().filter(|(_, breaker)| breaker.is_open(now)) {
+        all.insert(key.clone(), Open { breaker, failed: Vec::new(), overlapping: BTreeSet::new() });
+    }
+    if all.is_empty() {
+        return all;
+    }
+    for node in fleet.nodes().filter(|node| !node.is_gone()) {
+        let is_tripped =
+            |key: &BreakerKey| all.get(key).is_some_and(|open| open.breaker.force(now).is_none());
+        let keys: Vec<_> = node.breaker_keys().filter(is_tripped).collect();
+        for key in &keys {
+            let Some(open) = all.get_mut(key) else { continue };
+            open.overlapping.extend(keys.iter().filter(|other| *other != key).cloned());
+            open.failed.extend(fleet.node_state(node, false).is_failed().then(|| node.id.clone()));
+        }
+    }
+    all
+}
+
+/// Returns whether other breakers report the same outage better: those of the domains in which the
+/// nodes have failed, or else that of the only pool, or else the widest.
+fn is_explained(all: &OpenBreakers<'_>, key: &BreakerKey, open: &Open<'_>) -> bool {
+    let others = |open: &Open<'_>, scope: BreakerScope| -> Vec<BreakerCounts> {
+        let keys = open.overlapping.iter().filter(|other| other.scope == scope);
+        keys.filter_map(|other| all.get(other)).map(Open::counts).collect()
+    };
+    let fits = |open: &Open<'_>, others: &[BreakerCounts]| {
+        let BreakerCounts { lost, silent, unhealthy, .. } = open.counts();
+        let failed: u64 = [lost, silent, unhealthy].into_iter().map(u64::from).sum();
+        let room: u64 = others.iter().map(|one| u64::from(one.size)).sum();
+        !others.is_empty() && failed <= room + UNRELATED
+    };
+    let (whole, pools) = (BreakerKey::fleet(), others(open, BreakerScope::Pool));
+    let is_fleet_wide = || {
+        open.overlapping.contains(&whole)
+            && all.get(&whole).is_some_and(|open| !is_explained(all, &whole, open))
+    };
+    match key.scope {
+        BreakerScope::Domain => false,
+        _ if fits(open, &others(open, BreakerScope::Domain)) => true,
+        BreakerScope::Fleet => pools.len() == 1 && fits(open, &pools),
+        BreakerScope::Pool => is_fleet_wide(),
+        BreakerScope::Zone => !pools.is_empty() || is_fleet_wide(),
+    }
+}
+
+fn describe(key: &BreakerKey, open: &Open<'_>, now: LogTime) -> Problem {
+    const FAILED: &str = "navarch list --state unhealthy,lost,silent";
+    let text = format!(
+        "the circuit breaker of {key} is open, so failed nodes are not being replaced: {}",
+        open.breaker.reason(now)
+    );
+    let is_calm = open.breaker.opening.as_ref().is_some_and(|trip| trip.calm_since.is_some());
+    let (remedy, next) = match key.scope {
+        _ if is_calm => {
+            ("few nodes are failing now, so it will close", "navarch breaker list".to_owned())
+        }
+        BreakerScope::Domain => (
+            "check its power and network, and override the breaker only if the machines are \
+             really gone",
+            Problem::command(
+                "breaker override --overlapping --for 1h --reason gone domain",
+                &key.name,
+            ),
+        ),
+        BreakerScope::Pool if !key.name.is_empty() => {
+            ("look for a common cause", format!("{FAILED} --pool={}", shell_word(&key.name)))
+        }
+        _ => ("look for a common cause", FAILED.to_owned()),
+    };
+    let problem =
+        Problem::new(ProblemKind::Breaker, &key.to_string(), format!("{text}; {remedy}"), next);
+    match key.scope {
+        BreakerScope::Pool | BreakerScope::Domain => problem.about(key.scope.as_str(), &key.name),
+        BreakerScope::Fleet | BreakerScope::Zone => problem,
+    }
+}
+
+impl FleetState {
+    /// Returns the other breakers that failures have opened for any node of the breaker `key`.
+    #[doc(hidden)]
+    pub fn overlapping_breakers(&self, key: &BreakerKey, now: LogTime) -> BTreeSet<BreakerKey> {
+        let is_tripped = |other: &BreakerKey| {
+            self.breaker(other).is_some_and(|one| one.is_open(now) && one.force(now).is_none())
+        };
+        let nodes = self.nodes().filter(|node| !node.is_gone());
+        let nodes = nodes.filter(|node| node.breaker_keys().any(|own| own == *key));
+        nodes
+            .flat_map(|node| node.breaker_keys())
+            .filter(|one| one != key && is_tripped(one))
+            .collect()
+    }
+}

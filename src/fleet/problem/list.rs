@@ -1,0 +1,192 @@
+//! Collects the problems, and combines those with a common cause.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::{
+    breakers,
+    model::{MAX_NAMED, Problem, ProblemKind},
+    nodes, recorded, rules,
+};
+use crate::{
+    breaker::model::BreakerScope, compat::feature::Feature, node::model::Node,
+    operation::hold::HoldOwner, state::FleetState, time::LogTime,
+};
+
+/// More problems of one kind than this in one pool are combined.
+const MAX_SEPARATE: usize = 3;
+/// Problems within this time of an alert belong to it. A later one raises an alert of its own.
+const BURST_MS: u64 = 600_000;
+
+impl FleetState {
+    /// Returns everything that needs an operator, most urgent first. All replicas that have applied
+    /// the same entries return the same list.
+    #[doc(hidden)]
+    pub fn problems(&self, now: LogTime) -> Vec<Problem> {
+        let mut all = self.known_problems(now);
+        all.retain(|one| !one.is_hidden);
+        all.sort_by_key(|one| (one.kind, one.since));
+        all
+    }
+
+    /// Returns a node's own problems, even if they are listed as part of others, and that of its
+    /// scheduler.
+    #[doc(hidden)]
+    pub fn node_problems(&self, node: &Node, now: LogTime) -> Vec<Problem> {
+        let pool = self.spec_of(node).map(|spec| &spec.name);
+        let mut all = self.known_problems(now);
+        all.retain(|one| match (one.kind, pool) {
+            (ProblemKind::Scheduler, Some(pool)) => one.pools.contains(pool),
+            (ProblemKind::Scheduler, None) => one.key == one.kind.name(),
+            _ => self.subject_node(one).is_some_and(|own| own.id == node.id),
+        });
+        all
+    }
+
+    fn known_problems(&self, now: LogTime) -> Vec<Problem> {
+        let recorded = self.problem_records().filter_map(recorded::of_record).collect();
+        let mut all = self.problems_with(recorded, now);
+        if !self.supports(Feature::Problems) {
+            // Only the alerts show what the leader has detected.
+            let keys: BTreeSet<_> = all.iter().map(|one| one.key.clone()).collect();
+            let others = self.alerts().filter(|alert| !keys.contains(&*alert.key));
+            all.extend(others.filter_map(|alert| self.last_known_problem(&alert.key)));
+        }
+        all
+    }
+
+    /// Returns the problems in the state and those that the leader has `detected`, including the
+    /// hidden ones.
+    #[doc(hidden)]
+    pub fn problems_with(&self, detected: Vec<Problem>, now: LogTime) -> Vec<Problem> {
+        let mut all = detected;
+        all.extend(rules::problems(self, now));
+        all.extend(breakers::problems(self, now));
+        all.extend(nodes::problems(self, now));
+        self.hide_explained(&mut all, now);
+        let combined = self.combine(&mut all, now);
+        all.extend(combined);
+        all
+    }
+
+    /// Returns whether one of `problems` is about the node, or about a breaker that covers it.
+    #[doc(hidden)]
+    pub fn is_listed(&self, node: &Node, problems: &[Problem]) -> bool {
+        let keys: Vec<_> = node.breaker_keys().map(|key| breakers::problem_key(&key)).collect();
+        problems.iter().any(|one| {
+            one.nodes.contains(&node.id)
+                || one.parts.iter().chain([&one.key]).any(|key| keys.contains(key))
+        })
+    }
+
+    fn subject_node(&self, problem: &Problem) -> Option<&Node> {
+        self.node(problem.subject.strip_prefix("node/")?).map(|node| &**node)
+    }
+
+    /// Hides the failures of nodes that a breaker, a rollout or a more exact problem already reports.
+    fn hide_explained(&self, all: &mut [Problem], now: LogTime) {
+        let shown = |kind| all.iter().filter(move |one| one.kind == kind && !one.is_hidden);
+        let open: BTreeSet<_> = shown(ProblemKind::Breaker).map(|one| one.key.clone()).collect();
+        let kept: BTreeSet<_> =
+            shown(ProblemKind::AgentLost).map(|one| one.subject.clone()).collect();
+        let stopped: BTreeSet<_> = shown(ProblemKind::Rollout).map(|one| one.key.clone()).collect();
+        let failures = [
+            ProblemKind::NoRepair,
+            ProblemKind::OperationStopped,
+            ProblemKind::NodeLost,
+            ProblemKind::NodeSilent,
+            ProblemKind::NodeHeld,
+            ProblemKind::NodeNotReady,
+        ];
+        for one in all.iter_mut().filter(|one| failures.contains(&one.kind)) {
+            let Some(node) = self.subject_node(one) else { continue };
+            let mut keys =
+                node.breaker_keys().filter(|key| open.contains(&breakers::problem_key(key)));
+            let is_part = keys.any(|key| {
+                let opened = self.breaker(&key).and_then(|breaker| breaker.open_since(now));
+                opened.is_some_and(|at| !self.is_older(one, at))
+            });
+            let has_stopped_rollout = node.operator_hold().is_some_and(|hold| {
+                matches!(hold.owner, HoldOwner::Rollout(id) if stopped.contains(&format!("rollout/{id}")))
+            });
+            one.is_hidden |= is_part
+                || (one.kind == ProblemKind::NoRepair && has_stopped_rollout)
+                || (one.kind == ProblemKind::NodeLost && kept.contains(&one.subject));
+        }
+    }
+
+    /// Returns whether the problem raised its own alert long before `at`.
+    fn is_older(&self, problem: &Problem, at: LogTime) -> bool {
+        self.firing_since(&problem.key).is_some_and(|since| since.plus_ms(BURST_MS) < at)
+    }
+
+    /// Hides similar problems that began together, and returns one problem for each such set. A set
+    /// that has raised an alert stays one until its last problem ends.
+    fn combine(&self, all: &mut [Problem], now: LogTime) -> Vec<Problem> {
+        let mut similar = BTreeMap::<_, Vec<&mut Problem>>::new();
+        for one in all {
+            let pool = match self.subject_node(one) {
+                Some(node) => node.pool.as_ref().map_or("", |pool| pool.as_str()),
+                None if one.subject.starts_with(BreakerScope::Domain.as_str()) => "",
+                None => continue,
+            };
+            similar.entry((one.kind, pool)).or_default().push(one);
+        }
+        let mut combined = Vec::new();
+        for ((kind, pool), mut rest) in similar {
+            rest.sort_by(|one, other| (one.since, &one.key).cmp(&(other.since, &other.key)));
+            let (prefix, subject) = (format!("{kind}/many/"), subject_of(pool));
+            let firing = self.alerts().filter(|alert| {
+                alert.over.is_none() && alert.key.starts_with(&prefix) && *alert.subject == *subject
+            });
+            for alert in firing {
+                let last = Some(alert.since.plus_ms(BURST_MS));
+                let parts = rest
+                    .extract_if(.., |one| one.since <= last && !self.is_older(one, alert.since));
+                let (hidden, shown): (Vec<_>, Vec<_>) = parts.partition(|one| one.is_hidden);
+                // The alert also lasts while a breaker reports all of its parts.
+                let problem = merge(shown, pool).or_else(|| {
+                    hidden
+                        .first()
+                        .map(|one| Problem { subject: subject.clone(), ..Problem::clone(one) })
+                });
+                combined.extend(problem.map(|one| Problem { key: alert.key.to_string(), ..one }));
+            }
+            rest.retain(|one| !one.is_hidden && !self.is_older(one, now));
+            if rest.len() > MAX_SEPARATE {
+                combined.extend(merge(rest, pool));
+            }
+        }
+        combined
+    }
+}
+
+fn subject_of(pool: &str) -> String {
+    if pool.is_empty() { "fleet".to_owned() } else { format!("pool/{pool}") }
+}
+
+/// Hides `parts`, and returns the problem that replaces them.
+fn merge(mut parts: Vec<&mut Problem>, pool: &str) -> Option<Problem> {
+    parts.iter_mut().for_each(|one| one.is_hidden = true);
+    let (first, count) = (parts.first()?, parts.len());
+    let (noun, _) = first.subject.split_once('/')?;
+    let names = parts.iter().filter_map(|one| Some(one.subject.split_once('/')?.1));
+    let names = names.take(MAX_NAMED).collect::<Vec<_>>().join(", ");
+    let more =
+        if count > MAX_NAMED { format!(" and {} more", count - MAX_NAMED) } else { String::new() };
+    let owner = if pool.is_empty() { String::new() } else { format!(" of pool {pool}") };
+    let text = match count {
+        1 => first.text.clone(),
+        _ => format!(
+            "{count} {noun}s{owner} have the same problem ({names}{more}); for example, {}",
+            first.text
+        ),
+    };
+    let id = format!("many/{}/{pool}", first.since.unwrap_or_default().as_ms());
+    Some(Problem {
+        subject: subject_of(pool),
+        since: first.since,
+        nodes: parts.iter().flat_map(|one| one.nodes.iter().cloned()).collect(),
+        parts: parts.iter().map(|one| one.key.clone()).collect(),
+        ..Problem::new(first.kind, &id, text, &first.next)
+    })
+}

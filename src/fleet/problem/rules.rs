@@ -1,0 +1,150 @@
+//! The problems of the fleet, its pools and its rollouts.
+
+use std::time::Duration;
+
+use navarch_proto::fleet::{PoolSpec, RuleRemarkKind};
+
+use super::model::{Problem, ProblemKind};
+use crate::{
+    cost::prices::UPPER_BOUND_NOTE,
+    pool::model::Pool,
+    rollout::model::{MemberState, Rollout, RolloutState},
+    state::FleetState,
+    time::{DAY_MS, LogTime},
+};
+
+/// How long a pool must stay below its target before an alert fires. Launches take time, and
+/// capacity shortages often pass.
+const SHORT_FOR: Duration = Duration::from_mins(30);
+/// How long a rollout must stay at its limit before an alert fires.
+const AT_LIMIT_FOR: Duration = Duration::from_mins(5);
+/// The age at which the latest backup is a problem.
+const BACKUP_AGE_MS: u64 = 2 * DAY_MS;
+/// How long a rollout may make no progress.
+const STALLED_MS: u64 = 3_600_000;
+
+pub(super) fn problems(fleet: &FleetState, now: LogTime) -> Vec<Problem> {
+    let mut all = Vec::new();
+    if fleet.adoption().is_some() {
+        let text = "the fleet was restored from a snapshot and is paused in adopt mode until an \
+             operator has reviewed it";
+        all.push(Problem::new(ProblemKind::Adoption, "", text, "navarch snapshot end-adoption"));
+    }
+    all.extend(old_backup(fleet, now));
+    all.extend(failing_rules(fleet, now));
+    for rollout in fleet.rollouts() {
+        all.extend(stopped(rollout, now));
+        all.extend(at_limit(fleet, rollout, now));
+    }
+    for spec in fleet.spec().map_or(&[][..], |spec| &spec.pools) {
+        if let Some(pool) = fleet.pool(&spec.name) {
+            all.extend(short(fleet, pool));
+            all.extend(fleet.selection_gap(pool).map(|(what, remedy)| {
+                let text = format!("pool {}: {what}; {remedy}", spec.name);
+                Problem::of_pool(ProblemKind::PoolSelector, &spec.name, text).alert_after(SHORT_FOR)
+            }));
+            all.extend(budget_marks(fleet, spec, now));
+        }
+    }
+    all
+}
+
+fn old_backup(fleet: &FleetState, now: LogTime) -> Option<Problem> {
+    let taken = LogTime::from_ms(fleet.last_backup()?.taken_ms);
+    let since = Some(taken.plus_ms(BACKUP_AGE_MS)).filter(|since| *since < now)?;
+    let text = format!("the last backup was taken at {}", taken.to_timestamp());
+    Some(Problem::new(ProblemKind::Backup, "", text, "navarch status -o wide").since(since))
+}
+
+fn failing_rules(fleet: &FleetState, now: LogTime) -> Vec<Problem> {
+    let failed = fleet
+        .rule_remarks()
+        .filter(|(key, _)| key.kind == RuleRemarkKind::Failed && fleet.has_rule_remark(key, now));
+    let problems = failed.map(|(key, remark)| {
+        let text = format!("health rule {} {} (on node {})", key.rule, remark.text, remark.node_id);
+        Problem::new(ProblemKind::HealthRule, &key.rule, text, "navarch config get")
+    });
+    problems.collect()
+}
+
+fn of_rollout(kind: ProblemKind, rollout: &Rollout, text: String) -> Problem {
+    let id = rollout.id.to_string();
+    Problem::new(kind, &id, text, Problem::command("rollout status", &id)).about("rollout", &id)
+}
+
+/// Reports a rollout that failures paused, or that failed in the last day.
+fn stopped(rollout: &Rollout, now: LogTime) -> Option<Problem> {
+    let is_stopped = match rollout.state {
+        RolloutState::Paused => rollout.has_too_many_failures(),
+        RolloutState::Failed => now < rollout.finished_at?.plus_ms(DAY_MS),
+        _ => false,
+    };
+    let Rollout { id, state, message, .. } = rollout;
+    is_stopped.then(|| {
+        let text = format!("rollout {id} ({}) has {state}: {message}", rollout.action());
+        let failed = rollout.members().filter(|(_, one)| one.state == MemberState::Failed);
+        let nodes = failed.map(|(id, _)| id.clone()).collect();
+        Problem { nodes, ..of_rollout(ProblemKind::Rollout, rollout, text) }
+            .since(rollout.finished_at)
+    })
+}
+
+/// Reports a rollout that unavailable nodes have kept from starting another node for a long time.
+fn at_limit(fleet: &FleetState, rollout: &Rollout, now: LogTime) -> Option<Problem> {
+    let (id, limit) = (rollout.id, rollout.spec.max_unavailable);
+    let is_idle = rollout.state == RolloutState::Running && rollout.in_progress().next().is_none();
+    let changed_at = is_idle.then(|| rollout.members().map(|(_, one)| one.since).max())??;
+    let load = (changed_at.plus_ms(STALLED_MS) <= now).then(|| fleet.rollout_load(rollout))?;
+    (load.total() >= limit as usize).then(|| {
+        let load = load.describe();
+        let text = format!("rollout {id} cannot continue: max-unavailable is {limit}, with {load}");
+        of_rollout(ProblemKind::Waiting, rollout, text).since(changed_at).alert_after(AT_LIMIT_FOR)
+    })
+}
+
+/// Reports a pool below its target. Once its alert has fired, the problem lasts until the machines
+/// exist, even if the pool is paused or a launch is retried.
+fn short(fleet: &FleetState, pool: &Pool) -> Option<Problem> {
+    let (name, counts) = (pool.name.as_str(), fleet.pool_counts(pool.name.as_str()));
+    let size = counts.size().saturating_sub(counts.provisioning);
+    if size >= pool.target {
+        return None;
+    }
+    let (target, reason) = (pool.target, &pool.held_reason);
+    let separator = if reason.is_empty() { "" } else { ": " };
+    let text = format!("pool {name} has {size} of {target} machines{separator}{reason}");
+    let problem = Problem::of_pool(ProblemKind::PoolShort, name, text).alert_after(SHORT_FOR);
+    let is_held = counts.size() < target && !reason.is_empty() && !fleet.is_paused(name);
+    (is_held || fleet.firing_since(&problem.key).is_some()).then_some(problem)
+}
+
+/// Reports the highest cost budget threshold that the pool has crossed this month. The lower ones
+/// are hidden, because they are still exceeded.
+fn budget_marks(fleet: &FleetState, spec: &PoolSpec, now: LogTime) -> Vec<Problem> {
+    let Some(budget) = &spec.budget else { return Vec::new() };
+    let (name, limit) = (&spec.name, budget.dollars_a_month);
+    let spent = fleet.spent_this_month(name, now);
+    let percent = (spent / limit * 100.0).floor();
+    let crossed = budget.at_percent.iter().rev().filter(|mark| percent >= f64::from(**mark));
+    let problem = |(place, mark): (usize, &u32)| {
+        let month = now.to_timestamp().to_string();
+        let month = month.get(..7).unwrap_or_default();
+        let note = if fleet.has_upper_bound(name) {
+            format!(" ({UPPER_BOUND_NOTE})")
+        } else {
+            String::new()
+        };
+        let text = format!(
+            "pool {name} has spent {percent} % of its cost budget for {month}: ${spent:.0} of \
+             ${limit:.0}{note}"
+        );
+        let problem = Problem::new(
+            ProblemKind::Budget,
+            &format!("{name}/{month}/{mark}"),
+            text,
+            "navarch cost",
+        );
+        Problem { is_hidden: place > 0, ..problem.about("pool", name) }
+    };
+    crossed.enumerate().map(problem).collect()
+}
