@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use navarch_fleet::{ENVELOPE_FORMAT, EVIDENCE_LABEL, FleetState, HIGHEST_LEVEL, LogTime};
+use navarch_fleet::{DAY_MS, ENVELOPE_FORMAT, EVIDENCE_LABEL, FleetState, HIGHEST_LEVEL, LogTime};
 use navarch_host::{Clock, FileLimit};
 use navarch_proto::{
     api::{
@@ -23,7 +23,6 @@ use crate::error::Error;
 
 /// 1 January 2025, at which every replay starts.
 const START_MS: u64 = 1_735_689_600_000;
-const DAY_MS: u64 = 86_400_000;
 const XIDS: [u32; 7] = [48, 63, 64, 74, 79, 95, 119];
 
 /// A fleet of standalone nodes, without replicas or controllers.

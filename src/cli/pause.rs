@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use clap::Args;
 use navarch_client::rpc::PauseFleet;
+use navarch_fleet::Feature;
 use navarch_proto::api::{FleetPause, PauseFleetRequest};
 
 use super::{
@@ -13,9 +14,6 @@ use super::{
     invocation::Invocation,
     output::{Cell, CellStyle, age, message_value},
 };
-
-/// The feature level that introduced the pause of the whole fleet.
-const LEVEL: u32 = 3;
 
 /// The flags of `navarch pause` and `navarch pool pause`.
 #[derive(Clone, Debug, Args)]
@@ -52,7 +50,7 @@ impl ResumeArguments {
 async fn send(request: PauseFleetRequest, invocation: &mut Invocation) -> Result<(), Failure> {
     let verb = if request.paused { "pause" } else { "resume" };
     let command = format!("`navarch {verb}`, unlike `navarch pool {verb} POOL`,");
-    level::require(LEVEL, &command, invocation).await?;
+    level::require(Feature::FleetPause.level(), &command, invocation).await?;
     let answer = invocation.call::<PauseFleet>(&format!("{verb} the fleet"), request).await?;
     for warning in &answer.warnings {
         invocation.printer.warn(warning);

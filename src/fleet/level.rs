@@ -95,7 +95,6 @@ fn kind_level(kind: &Kind) -> u32 {
         | Kind::HoldScaleDown(_)
         | Kind::ReserveSpare(_)
         | Kind::ActivateSpare(_) => 1,
-        Kind::RecordMembers(_) => 3,
         Kind::RecordBoot(_)
         | Kind::RecordMachineEnd(_)
         | Kind::RecordPoolDemand(_)
@@ -112,6 +111,7 @@ fn kind_level(kind: &Kind) -> u32 {
         | Kind::RecordJobResults(_)
         | Kind::ChangeRollout(_) => 2,
         Kind::PauseFleet(_)
+        | Kind::RecordMembers(_)
         | Kind::RemoveNodes(_)
         | Kind::RecordProblems(_)
         | Kind::RecordJobs(_)

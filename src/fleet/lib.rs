@@ -175,7 +175,7 @@ pub use scheduler::occupancy::{
 };
 pub use scheduler::{model::SchedulerStatus, readiness::scales_by_demand};
 pub use state::{FleetState, Session};
-pub use time::{LogTime, Now};
+pub use time::{DAY_MS, LogTime, Now};
 pub use topology::location::{
     Domain, GUIDS_LABEL, LocationSource, NVLINK_LABEL, TOPOLOGY_LABEL, check_domain_name,
     check_path,

@@ -4,7 +4,8 @@ use std::fmt;
 const LAST_MS: u64 = 253_402_300_799_999;
 
 /// Milliseconds in a UTC day, ignoring leap seconds.
-pub(crate) const DAY_MS: u64 = 86_400_000;
+#[doc(hidden)]
+pub const DAY_MS: u64 = 86_400_000;
 
 /// Replicated, monotonic time in milliseconds since the Unix epoch.
 ///

@@ -229,7 +229,7 @@ fn control_plane_route(method: &str) -> Option<Route> {
         "GetMachineChecks" => at(Leader, unary!(agent::get_machine_checks)).for_agents(),
         "ReportEvidence" => at(Leader, unary!(agent::report_evidence))
             .for_agents()
-            .above_level(|_| navarch_fleet::Feature::Evidence.level()),
+            .above_level(|_| Feature::Evidence.level()),
         "AckCommand" => at(Leader, unary!(agent::ack_command)).for_agents(),
         "PollCommands" => at(Here, unary!(agent::poll_commands)).for_agents(),
         "IssueCommand" => at(Leader, unary!(agent::issue_command))
@@ -256,7 +256,7 @@ fn operator_route(method: &str) -> Option<Route> {
         "PausePool" => at(Leader, unary!(operator::pause_pool))
             .for_pools::<PausePoolRequest>()
             .above_level(operator::level_of_pause),
-        "PauseFleet" => at(Leader, unary!(operator::pause_fleet)).above_level(|_| 3),
+        "PauseFleet" => at(Leader, unary!(operator::pause_fleet)).above_level(|_| Feature::FleetPause.level()),
         "ResolveNodes" => at(Here, unary!(operator::resolve_nodes)).scanning().for_viewers(),
         "RetryPool" => at(Leader, unary!(operator::retry_pool)).for_pools::<RetryPoolRequest>(),
         "Explain" => at(Here, unary!(operator::explain)).scanning().for_viewers(),

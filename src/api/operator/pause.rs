@@ -1,6 +1,6 @@
 //! Pauses and resumes the whole fleet.
 
-use navarch_fleet::{FleetState, LogTime};
+use navarch_fleet::{DAY_MS, FleetState, LogTime};
 use navarch_proto::{
     api::{PauseFleetRequest, PauseFleetResponse},
     fleet::{PauseFleet, proposal::Kind},
@@ -10,7 +10,6 @@ use tonic::Status;
 use super::pool::pause_pool::overdue_drain;
 use crate::call::{Answer, Call};
 
-const DAY_MS: u64 = 86_400_000;
 const MAX_DAYS: u64 = 365;
 
 /// Pauses or resumes the whole fleet.

@@ -90,6 +90,8 @@ pub enum Feature {
     JobRecords,
     /// Other systems remove machines and upgrade their drivers, and replace them on request.
     Owners,
+    /// An operator can pause the whole fleet.
+    FleetPause,
     /// The owner of a cordon, whether a program has started and the name of a preflight check are
     /// fields, and are not read from messages.
     TypedReasons,
@@ -143,6 +145,7 @@ impl Feature {
             | Self::Incidents
             | Self::JobRecords
             | Self::Owners
+            | Self::FleetPause
             | Self::TypedReasons => 3,
         }
     }
