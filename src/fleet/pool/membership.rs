@@ -3,7 +3,7 @@
 //! Its agent can name a pool, and external pools can select it. The leader records which selectors
 //! match, and these rules decide the rest.
 
-use navarch_proto::fleet::{ExternalPool, SelectionGaps};
+use navarch_proto::fleet::{ExternalPool, PoolSpec, SelectionGaps};
 
 use super::model::Pool;
 use crate::{
@@ -60,7 +60,14 @@ impl FleetState {
     /// Returns whether the node has no configured pool, and an external pool may yet select it.
     #[doc(hidden)]
     pub fn is_selectable(&self, node: &Node) -> bool {
-        self.spec_of(node).is_none() && !node.keeps_pool && self.selecting_pools().next().is_some()
+        self.possible_pools(node).any(PoolSpec::selects_nodes)
+    }
+
+    /// Returns the external pools that a node without a configured pool may be meant for.
+    pub(crate) fn possible_pools(&self, node: &Node) -> impl Iterator<Item = &PoolSpec> + use<'_> {
+        let is_unassigned = self.spec_of(node).is_none() && !node.keeps_pool;
+        let pools = self.spec.iter().filter(move |_| is_unassigned).flat_map(|spec| &spec.pools);
+        pools.filter(|pool| pool.external.is_some() && !pool.retiring)
     }
 
     /// Returns whether the node changes if exactly the pools in `matches` select it.

@@ -53,8 +53,8 @@ impl Mode {
 pub enum Restriction<'a> {
     /// The mode of its pool.
     Pool(&'a PoolSpec),
-    /// The mode of a pool that may select the node, which has no configured pool. A new node or a
-    /// mistyped selector must not give Navarch more rights than that pool does.
+    /// The mode of an external pool, for a node that has no configured pool. A new node, or a
+    /// mistyped selector or `--pool`, must not give Navarch more rights than that pool does.
     Unselected(&'a PoolSpec),
     /// The node's pool is in doubt.
     Disputed,
@@ -93,8 +93,7 @@ impl fmt::Display for Restriction<'_> {
             Self::Pool(spec) => write!(out, "pool {} is in {mode} mode", spec.name),
             Self::Unselected(spec) => write!(
                 out,
-                "the node has no configured pool, and pool {}, which selects nodes, is in {mode} \
-                 mode",
+                "the node has no configured pool, and the external pool {} is in {mode} mode",
                 spec.name
             ),
             Self::Disputed => out.write_str("the node's pool is in doubt"),
@@ -126,8 +125,7 @@ impl FleetState {
         }
         let configured = match self.spec_of(node) {
             Some(spec) => Some(Restriction::Pool(spec)),
-            None if node.keeps_pool => None,
-            None => self.selecting_pools().map(Restriction::Unselected).min_by_key(|it| it.mode()),
+            None => self.possible_pools(node).map(Restriction::Unselected).min_by_key(|it| it.mode()),
         };
         let configured = configured.filter(|one| one.mode() < Mode::Repair);
         configured.or(node.is_disputed.then_some(Restriction::Disputed))

@@ -176,3 +176,13 @@ fn selector_does_not_move_the_node_of_a_pool_scoped_token() {
     let (_, remedy) = fleet.state.dispute(fleet.state.node("n2").unwrap()).unwrap();
     assert!(remedy.contains("navarch node delete n2"), "{remedy}");
 }
+
+#[test]
+fn node_without_a_configured_pool_gets_the_mode_of_an_external_pool_without_a_selector() {
+    let mut fleet = Fleet::configured();
+    fleet.accept(register_plain("n1"));
+    assert_eq!(place(&fleet, "n1").1, Mode::Repair);
+    let external = Some(ExternalPool::default());
+    fleet.accept(configure(PoolSpec { external, ..racks("observe", 0.0) }));
+    assert_eq!(place(&fleet, "n1").1, Mode::Observe);
+}
