@@ -28,6 +28,16 @@ impl Liveness {
         fleet.node_state(node, is_silent(fleet, node, seen, now))
     }
 
+    /// Returns whether the node's agent has had a whole heartbeat timeout to reach this leader.
+    #[doc(hidden)]
+    pub fn has_timed_out(&self, fleet: &FleetState, node: &Node, now_ms: u64) -> bool {
+        let usual_ms = interval_hint_ms(fleet.settings(), fleet.node_count());
+        let interval_ms = self.of(node.number).told_interval_ms.max(usual_ms);
+        let seen_ms = self.last_seen_ms(fleet, node.number).max(node.registered_at.as_ms());
+        let since_ms = seen_ms.max(self.session_opened_ms());
+        since_ms.saturating_add(timeout_ms(fleet.settings(), interval_ms)) <= now_ms
+    }
+
     /// Returns whether the node has sent a heartbeat, and its next one is overdue.
     #[doc(hidden)]
     pub fn is_silent(&self, fleet: &FleetState, node: &Node, now: LogTime) -> bool {

@@ -256,7 +256,9 @@ fn operator_route(method: &str) -> Option<Route> {
         "PausePool" => at(Leader, unary!(operator::pause_pool))
             .for_pools::<PausePoolRequest>()
             .above_level(operator::level_of_pause),
-        "PauseFleet" => at(Leader, unary!(operator::pause_fleet)).above_level(|_| Feature::FleetPause.level()),
+        "PauseFleet" => {
+            at(Leader, unary!(operator::pause_fleet)).above_level(|_| Feature::FleetPause.level())
+        }
         "ResolveNodes" => at(Here, unary!(operator::resolve_nodes)).scanning().for_viewers(),
         "RetryPool" => at(Leader, unary!(operator::retry_pool)).for_pools::<RetryPoolRequest>(),
         "Explain" => at(Here, unary!(operator::explain)).scanning().for_viewers(),

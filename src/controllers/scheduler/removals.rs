@@ -8,7 +8,7 @@ use navarch_proto::fleet::{
     MachineActivity, NotifierSpec, RemoveNodes, proposal::Kind, remove_nodes::Entry,
 };
 use navarch_scheduler::SchedulerNode;
-use navarch_store::liveness::{self, Liveness};
+use navarch_store::liveness::Liveness;
 
 use super::{matching::host_name, view::SchedulerView};
 
@@ -157,11 +157,9 @@ fn last_seen_ms(fleet: &FleetState, liveness: &Liveness, node: &Node) -> u64 {
     liveness.last_seen_ms(fleet, node.number).max(node.registered_at.as_ms())
 }
 
-/// Returns whether the agent has had a whole heartbeat timeout to reach this leader.
+/// Returns whether the node's heartbeats have stopped although the replicas accept connections.
 pub(crate) fn is_silent(fleet: &FleetState, liveness: &Liveness, node: &Node, now_ms: u64) -> bool {
-    let interval_ms = liveness::interval_hint_ms(fleet.settings(), fleet.node_count());
-    let since_ms = last_seen_ms(fleet, liveness, node).max(liveness.session_opened_ms());
-    since_ms.saturating_add(liveness::timeout_ms(fleet.settings(), interval_ms)) <= now_ms
+    liveness.has_timed_out(fleet, node, now_ms)
         && !liveness.refused_connections().any_recent(fleet, now_ms)
 }
 

@@ -125,7 +125,9 @@ impl FleetState {
         }
         let configured = match self.spec_of(node) {
             Some(spec) => Some(Restriction::Pool(spec)),
-            None => self.possible_pools(node).map(Restriction::Unselected).min_by_key(|it| it.mode()),
+            None => {
+                self.possible_pools(node).map(Restriction::Unselected).min_by_key(|it| it.mode())
+            }
         };
         let configured = configured.filter(|one| one.mode() < Mode::Repair);
         configured.or(node.is_disputed.then_some(Restriction::Disputed))

@@ -6,10 +6,7 @@ use futures::future::join_all;
 use navarch_fleet::{Feature, FleetState, Instance};
 use navarch_proto::fleet::{FailInstance, FailureKind, proposal::Kind};
 use navarch_provider::{Machine, MachineState, ProviderError};
-use navarch_store::{
-    leader::{LeaderSession, Report},
-    liveness,
-};
+use navarch_store::leader::{LeaderSession, Report};
 
 use super::{
     listing_history::Absence,
@@ -97,14 +94,7 @@ impl Orphans {
 
     fn sends_heartbeats(&self, fleet: &FleetState, instance: &Instance, now_ms: u64) -> bool {
         let Some(node) = fleet.node_of_instance(instance.id.as_str()) else { return false };
-        let assigned_ms = self.liveness.of(node.number).told_interval_ms;
-        let timeout_ms = liveness::timeout_ms(fleet.settings(), assigned_ms);
-        let seen_ms = self
-            .liveness
-            .last_seen_ms(fleet, node.number)
-            .max(node.registered_at.as_ms())
-            .max(self.liveness.session_opened_ms());
-        seen_ms.saturating_add(timeout_ms) > now_ms
+        !self.liveness.has_timed_out(fleet, node, now_ms)
     }
 }
 
