@@ -82,7 +82,8 @@ pub(super) fn read(section: &Section<'_>, inherited: PoolSpec) -> PoolSpec {
     pool
 }
 
-/// Checks that each selector and partition has the scheduler that evaluates it.
+/// Checks that each selector and partition has the scheduler that evaluates it, and warns if a
+/// pool's mode also stops the repairs of standalone nodes.
 pub(crate) fn check_selectors(file: &Section<'_>, fleet: &FleetSpec) {
     let (Some(pools), Some(settings)) = (file.free_section("pools"), &fleet.settings) else {
         return;
@@ -105,13 +106,18 @@ pub(crate) fn check_selectors(file: &Section<'_>, fleet: &FleetSpec) {
         } else if let Some(text) = labels.chain([&external.partition]).find(is_list) {
             let remedy = "write one exact name or value, without lists or patterns";
             block.problem(key, format!("`{}` can never match; {remedy}", shown(text)));
-        } else if Mode::of(pool) < Mode::Repair && !settings.standalone_repairs.is_empty() {
-            let message = format!(
-                "nodes without a configured pool also get this pool's mode, {}, so \
-                 `server.standalone_repair` has no effect; put them in an external pool",
-                Mode::of(pool)
-            );
-            block.warning(key, message);
         }
+    }
+    let is_restricted = |pool: &&PoolSpec| pool.external.is_some() && Mode::of(pool) < Mode::Repair;
+    if !settings.standalone_repairs.is_empty()
+        && let Some(pool) = fleet.pools.iter().find(is_restricted)
+        && let Some(section) = pools.free_section(&pool.name)
+    {
+        let message = format!(
+            "nodes without a configured pool also get this pool's mode, {}, so \
+             `server.standalone_repair` has no effect; put them in an external pool",
+            Mode::of(pool)
+        );
+        section.warning("external", message);
     }
 }
