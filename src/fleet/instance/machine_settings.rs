@@ -97,6 +97,8 @@ fn setup_digest(pool: &PoolSpec) -> Bytes {
     for text in [&pool.user_data, &pool.agent_package].into_iter().chain(commands) {
         hasher.update(&(text.len() as u64).to_le_bytes()).update(text.as_bytes());
     }
+    // Without a script, the digest must equal the one that feature level 2 has stored.
+    hasher.update(pool.join_script.as_bytes());
     Bytes::copy_from_slice(&hasher.finalize().as_bytes()[..16])
 }
 

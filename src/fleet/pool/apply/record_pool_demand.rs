@@ -54,6 +54,7 @@ pub(crate) fn forget_changed(pools: &mut [Arc<Pool>], before: &FleetSpec, after:
         let is_same = specs.is_some_and(|(old, new)| {
             same_launch_settings(old, new)
                 && old.user_data == new.user_data
+                && old.join_script == new.join_script
                 && notifier(before, old) == notifier(after, new)
                 && providers(before, old).eq(providers(after, new))
         });
