@@ -17,9 +17,9 @@ from_replica() {
     done
 }
 from_package() {
-    get -o /tmp/navarch.deb "$NAVARCH_AGENT_PACKAGE" || return
+    get -o /var/cache/navarch.deb "$NAVARCH_AGENT_PACKAGE" || return
     # A new image may have no package lists, and dpkg is often locked at the first boot.
-    apt-get install -y /tmp/navarch.deb || { apt-get update; false; }
+    apt-get install -y /var/cache/navarch.deb || { apt-get update; false; }
 }
 if [ "${1-}" = upgrade ]; then
     if [ -n "$NAVARCH_AGENT_PACKAGE" ]; then from_package; else from_replica; fi || exit 1
@@ -32,6 +32,7 @@ until [ -x "$program" ]; do
     [ -x "$program" ] || sleep 10
 done
 groupadd --force --system navarch-repair
+id navarch-node >/dev/null 2>&1 || useradd --system --user-group --home-dir / --shell /usr/sbin/nologin navarch-node
 systemctl daemon-reload
 systemctl enable --now navarch-repair.socket
 systemctl enable navarch-agent

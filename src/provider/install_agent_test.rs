@@ -19,6 +19,7 @@ apt_get() {
 }
 sleep() { echo sleep; mkdir slept || exit; }
 groupadd() { :; }
+useradd() { :; }
 systemctl() { echo "$1"; }
 "#;
 
@@ -36,7 +37,7 @@ fn agent_install_script_retries_failed_binary_download_or_package_install() {
         );
         fs::write(folder.path().join("agent.env"), environment).unwrap();
         let mut script = super::INSTALL.replace("apt-get", "apt_get");
-        for path in ["/etc/navarch/", "/usr/bin/", "/tmp/"] {
+        for path in ["/etc/navarch/", "/usr/bin/", "/var/cache/"] {
             script = script.replace(path, "./");
         }
         let ended = Command::new("sh")

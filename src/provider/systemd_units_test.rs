@@ -5,16 +5,15 @@ use std::{fs, path::Path};
 
 /// The replica's unit, which uses no GPU.
 const REPLICA_UNIT: &str = "navarch.service";
-/// The NVIDIA driver's device groups by name, and its main one by number, because systemd resolves
-/// a name only if the driver is already loaded.
-const GPU_DEVICES: [&str; 2] = ["char-nvidia* rw", "char-195 rw"];
+/// All character devices, because systemd resolves a name only if the driver is already loaded.
+const GPU_DEVICES: &str = "char-* rw";
 
 /// Returns the first setting of a unit that keeps it from opening `/dev/nvidia*`.
 fn gpu_obstacle(unit: &str) -> Option<String> {
     let lines = unit.lines().filter_map(|line| line.split_once('='));
     let settings: Vec<_> = lines.map(|(key, value)| (key.trim(), value.trim())).collect();
     let allows_gpus =
-        GPU_DEVICES.into_iter().all(|device| settings.contains(&("DeviceAllow", device)));
+        settings.contains(&("DeviceAllow", GPU_DEVICES));
     settings.iter().copied().find_map(|(key, value)| {
         let is_on = !["", "no", "false", "off", "0"].contains(&value);
         let is_obstacle = match key {
@@ -55,11 +54,11 @@ fn units_in_packages_and_user_data_can_open_the_gpus() {
 
 #[test]
 fn settings_that_hide_devices_or_imply_an_allow_list_are_detected() {
-    let allowed = "DeviceAllow=char-nvidia* rw\nDeviceAllow=char-195 rw";
+    let allowed = "DeviceAllow=char-* rw";
     for (setting, is_fixed_by_allowing) in [
         ("ProtectClock=yes", true),
         ("DevicePolicy=closed", true),
-        ("DeviceAllow=/dev/kmsg r", true),
+        ("DeviceAllow=char-nvidia* rw", true),
         ("PrivateDevices=true", false),
         ("InaccessiblePaths=-/dev/nvidiactl", false),
     ] {
