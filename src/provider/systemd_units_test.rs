@@ -12,8 +12,7 @@ const GPU_DEVICES: &str = "char-* rw";
 fn gpu_obstacle(unit: &str) -> Option<String> {
     let lines = unit.lines().filter_map(|line| line.split_once('='));
     let settings: Vec<_> = lines.map(|(key, value)| (key.trim(), value.trim())).collect();
-    let allows_gpus =
-        settings.contains(&("DeviceAllow", GPU_DEVICES));
+    let allows_gpus = settings.contains(&("DeviceAllow", GPU_DEVICES));
     settings.iter().copied().find_map(|(key, value)| {
         let is_on = !["", "no", "false", "off", "0"].contains(&value);
         let is_obstacle = match key {

@@ -8,7 +8,7 @@
 #   tools        cargo-nextest, -deny and -machete        plugins      monitoring plugins
 #   infiniband   ibsim and ibnetdiscover                  shellcheck   ShellCheck
 #   openssh      sshd                                     system       Debian packages, only for root with CI set
-#   all          every set; the default
+#   vm           QEMU and a Debian image, only for root   all          every set; the default
 #
 # Each set is cached until its function or its requirements change. A set that cannot be installed is reported, and tried again
 # on the next run. The exit code is 1 only if that is a set of Python packages.
@@ -17,7 +17,7 @@ root=$(cd "$(dirname "$0")/../.." && pwd)
 . "$root/tests/cache.sh"
 requirements=$root/tests/peers/requirements.txt
 
-sets=(python clients linters etcd tools shellcheck openssh kubernetes pods slurm prometheus plugins infiniband system)
+sets=(python clients linters etcd tools shellcheck openssh kubernetes pods slurm prometheus plugins infiniband vm system)
 if [ $# -gt 0 ] && [ "$*" != all ]; then
     for name in "$@"; do
         [[ " ${sets[*]} " = *" $name "* ]] || { echo "install.sh: unknown set $name; use all, or some of: ${sets[*]}" >&2 && exit 2; }
@@ -63,6 +63,10 @@ private_apt() {
         touch "$scratch/apt/updated"
     fi
     apt-get "${options[@]}" "$@"
+}
+
+debian_mirror() {
+    private_apt indextargets --format "\$(REPO_URI)" 'Created-By: Packages' 'Origin: Debian' | grep -v security | sed -n 1p
 }
 
 # Unpacks Debian packages into folder $1. Installing them would need root, and could start services.
@@ -165,7 +169,7 @@ install_slurm() {
     [ ! -x "$home/slurm/usr/sbin/slurmctld" ] || return 0
     mkdir -p lists/partial cache/archives/partial
     touch status
-    mirror=$(private_apt indextargets --format "\$(REPO_URI)" 'Created-By: Packages' 'Origin: Debian' | grep -v security | sed -n 1p)
+    mirror=$(debian_mirror)
     echo "deb [signed-by=/usr/share/keyrings/debian-archive-keyring.gpg] $mirror trixie main" >sources.list
     set -- -qyo "Dir::State::status=$PWD/status" -o "Dir::State::lists=$PWD/lists" -o "Dir::Cache=$PWD/cache" \
         -o "Dir::Etc::sourcelist=$PWD/sources.list" -o Dir::Etc::sourceparts=- -o APT::Install-Recommends=0
@@ -188,6 +192,19 @@ install_slurm() {
     for program in slurmd slurmstepd slurmctld; do
         ln -s "$program-wlm" "$home/slurm/usr/sbin/$program" || return 1
     done
+}
+
+# QEMU is unpacked with the libraries that this machine lacks, because its packages can conflict with installed ones.
+install_vm() {
+    local key libraries
+    key=$(digest <"$root/tests/peers/guest_image.sh")
+    [ "$(id -u)" = 0 ] || { echo "building the image requires root" && return 1; }
+    system_packages ip:iproute2 mke2fs:e2fsprogs || return
+    [ ! -f "$home/vm/$key" ] || return 0
+    rm -rf "$home/vm"
+    mapfile -t libraries < <(private_apt --simulate --no-install-recommends install qemu-system-x86 | awk '/^Inst lib/ { print $2 }')
+    unpack "$home/vm" qemu-system-{x86,common,data} seabios mmdebstrap "${libraries[@]}" &&
+        PATH=$PATH:$home/vm/usr/bin "$root/tests/peers/guest_image.sh" "$(debian_mirror)" "$home/vm" && touch "$home/vm/$key"
 }
 
 # These programs work only when installed on the system.
