@@ -143,6 +143,12 @@ pub use operation::{
 };
 pub use outcome::{Applied, ApplyFault};
 pub use pause::model::Pause;
+#[doc(hidden)]
+pub use pool::{
+    backoffs::{back_off, doubled_delay_ms},
+    external::EXTERNAL_PROVIDER,
+    mode::Restriction,
+};
 pub use pool::{
     cooldown::Cooldown,
     metrics::{PoolMetrics, ReportedValue},
@@ -150,8 +156,6 @@ pub use pool::{
     model::{Pool, PoolCounts},
     spares::spares_summary,
 };
-#[doc(hidden)]
-pub use pool::{external::EXTERNAL_PROVIDER, mode::Restriction};
 #[doc(hidden)]
 pub use problem::model::{Problem, ProblemKind};
 pub use provider::model::{Backoff, BackoffKey, Offering};

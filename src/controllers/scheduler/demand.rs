@@ -109,7 +109,7 @@ impl PoolMemories {
             let nodes = Some(nodes(&waiting, &usage, !current.is_empty()));
             let mut summary = summary(view.name, &waiting, &usage);
             summary.extend(view.snapshot.warning.iter().map(|warning| format!(" ({warning})")));
-            PoolDemand { nodes, summary, not_counted: waiting.not_counted, since_ms: 0 }
+            PoolDemand { nodes, summary, not_counted: waiting.not_counted, ..PoolDemand::default() }
         });
         let unless_in_doubt = |(pool, demand): (&&PoolSpec, PoolDemand)| {
             let unknown = |summary| PoolDemand { summary, ..PoolDemand::default() };
@@ -147,6 +147,7 @@ impl PoolMemories {
                     pool_revision,
                     demand,
                     shapes: shapes.cloned(),
+                    backoffs: None,
                 })
             })
         };

@@ -86,6 +86,8 @@ pub enum Feature {
     ReturnToService,
     /// Incidents and their totals. They hold the verdicts and repairs of GPUs and nodes.
     Incidents,
+    /// A pool's waiting multi-node jobs, and its backoffs after attempts that started no work.
+    DemandBackoffs,
     /// The records of jobs that were hit by a fault, signaled or ended.
     JobRecords,
     /// Other systems remove machines and upgrade their drivers, and replace them on request.
@@ -143,6 +145,7 @@ impl Feature {
             | Self::Occupancy
             | Self::ReturnToService
             | Self::Incidents
+            | Self::DemandBackoffs
             | Self::JobRecords
             | Self::Owners
             | Self::FleetPause

@@ -1,6 +1,7 @@
 //! Pools: their targets, metrics and spares.
 
 pub(crate) mod apply;
+pub(crate) mod backoffs;
 pub(crate) mod codec;
 pub(crate) mod cooldown;
 pub(crate) mod external;

@@ -1,6 +1,8 @@
 use std::sync::Arc;
 
-use navarch_proto::fleet::{ExternalStatus, LastDecision, LearnedShapes, PoolDemand, SpareTotals};
+use navarch_proto::fleet::{
+    DemandBackoffs, ExternalStatus, LastDecision, LearnedShapes, PoolDemand, SpareTotals,
+};
 
 use super::cooldown::Cooldown;
 use crate::{
@@ -31,6 +33,8 @@ pub struct Pool {
     pub demand: Option<Arc<PoolDemand>>,
     /// The resources, labels and taints of the pool's nodes. Not recorded below feature level 2.
     pub shapes: Option<Arc<LearnedShapes>>,
+    /// The attempts that did not start the waiting work. Not recorded below feature level 3.
+    pub backoffs: Arc<DemandBackoffs>,
     /// Whether an operator paused this pool. `FleetState::pause_of` also covers the fleet's pause.
     pub paused: bool,
     /// The pause's expiry time, or `None` if an operator must resume the pool.

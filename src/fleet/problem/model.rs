@@ -71,6 +71,10 @@ named_enum! {
         PoolSelector = "pool-selector",
         /// A pool cannot launch the machines that it lacks.
         PoolShort = "pool-short",
+        /// A pool has repeatedly launched and released machines that ran no work.
+        UnusedMachines = "unused-machines",
+        /// A waiting job did not start on the machines that its pool could provide.
+        JobNotStarting = "job-not-starting",
         /// There are too many orphans to terminate automatically.
         Orphans = "orphans",
         /// Failures have paused or ended a rollout.

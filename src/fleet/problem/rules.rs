@@ -7,7 +7,7 @@ use navarch_proto::fleet::{PoolSpec, RuleRemarkKind};
 use super::model::{Problem, ProblemKind};
 use crate::{
     cost::prices::UPPER_BOUND_NOTE,
-    pool::model::Pool,
+    pool::{backoffs, model::Pool},
     rollout::model::{MemberState, Rollout, RolloutState},
     state::FleetState,
     time::{DAY_MS, LogTime},
@@ -43,6 +43,10 @@ pub(super) fn problems(fleet: &FleetState, now: LogTime) -> Vec<Problem> {
                 let text = format!("pool {}: {what}; {remedy}", spec.name);
                 Problem::of_pool(ProblemKind::PoolSelector, &spec.name, text).alert_after(SHORT_FOR)
             }));
+            all.extend(backoffs::pool_problem(pool, now));
+            all.extend(
+                backoffs::job_problem(fleet, pool, now).map(|one| one.alert_after(SHORT_FOR)),
+            );
             all.extend(budget_marks(fleet, spec, now));
         }
     }

@@ -144,6 +144,7 @@ fn new_pool(spec: &PoolSpec) -> Result<Arc<Pool>, Refusal> {
         scale_down_held: Arc::default(),
         demand: None,
         shapes: None,
+        backoffs: Arc::default(),
         spare_totals: None,
         check_gpu_ms: 0,
         external: None,

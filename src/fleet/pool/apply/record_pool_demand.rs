@@ -27,6 +27,9 @@ pub(crate) fn apply(
     if let Some(shapes) = proposal.shapes {
         after.shapes = Some(Arc::new(shapes));
     }
+    if let Some(backoffs) = proposal.backoffs {
+        after.backoffs = Arc::new(backoffs);
+    }
     if let Some(demand) = proposal.demand {
         // Only an increase emits an event, which wakes the autoscaler. A decrease waits for the
         // autoscaler's next run, because demand also drops briefly between two jobs.
@@ -46,7 +49,8 @@ pub(crate) fn apply(
 }
 
 /// Clears the recorded node resources, labels and taints of pools whose new machines may differ
-/// from earlier ones, and the recorded demand of pools that no longer autoscale on it.
+/// from earlier ones, the recorded demand of pools that no longer autoscale on it, and the backoffs
+/// of pools that have changed in any way.
 pub(crate) fn forget_changed(pools: &mut [Arc<Pool>], before: &FleetSpec, after: &FleetSpec) {
     for pool in pools.iter_mut().filter(|pool| pool.shapes.is_some() || pool.demand.is_some()) {
         let name = pool.name.as_str();
@@ -61,7 +65,9 @@ pub(crate) fn forget_changed(pools: &mut [Arc<Pool>], before: &FleetSpec, after:
         let shapes = pool.shapes.clone().filter(|_| is_same);
         let follows = specs.is_some_and(|(_, new)| scales_by_demand(new));
         let demand = pool.demand.clone().filter(|_| follows);
-        *pool = Arc::new(Pool { shapes, demand, ..(**pool).clone() });
+        let is_unchanged = is_same && specs.is_some_and(|(old, new)| old == new);
+        let backoffs = if is_unchanged { Arc::clone(&pool.backoffs) } else { Arc::default() };
+        *pool = Arc::new(Pool { shapes, demand, backoffs, ..(**pool).clone() });
     }
 }
 

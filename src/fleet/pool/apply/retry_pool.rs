@@ -32,6 +32,10 @@ pub(crate) fn apply(
     if served.is_none() {
         after.repurchased_at.clear();
         (after.shapes, after.demand) = (None, None);
+        if std::mem::take(&mut after.backoffs) != Arc::default() {
+            // A poll that is in progress must not restore them.
+            after.revision = after.revision.next();
+        }
         refusals = backoffs_of(state, &proposal.pool);
     }
     if after != *pool || !refusals.is_empty() {
