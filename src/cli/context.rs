@@ -85,7 +85,7 @@ fn with_current(text: &str, name: &str) -> String {
     let mut found = false;
     let mut lines: String = text
         .split_inclusive('\n')
-        .map(|old| match old.trim_start_matches('\u{feff}').starts_with(KEY) {
+        .map(|old| match old.starts_with(KEY) {
             true => {
                 found = true;
                 line.as_str()

@@ -124,7 +124,7 @@ pub(crate) fn read_token(path: &Path) -> Result<String, Failure> {
     let text = FileLimit::DEFAULT.read_text(path).map_err(|error| {
         Failure::usage(format!("the token file {} cannot be read: {error}", path.display()))
     })?;
-    match text.trim_start_matches('\u{feff}').lines().next().map(str::trim) {
+    match text.lines().next().map(str::trim) {
         Some(token) if !token.is_empty() => Ok(token.to_owned()),
         _ => Err(Failure::usage(format!("the token file {} is empty", path.display()))),
     }

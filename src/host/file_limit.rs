@@ -44,13 +44,13 @@ impl FileLimit {
         self.read_from(file)
     }
 
-    /// Reads a whole file as text.
+    /// Reads a whole file as text, with LF line ends and without a byte order mark.
     ///
     /// # Errors
     ///
     /// Fails if the file is unreadable, exceeds the limit, or is not UTF-8.
     pub fn read_text(self, path: impl AsRef<Path>) -> io::Result<String> {
-        String::from_utf8(self.read(path)?).map_err(|_| {
+        str::from_utf8(&self.read(path)?).map(crate::plain_text).map_err(|_| {
             let message = "the file is not UTF-8 text; save it as UTF-8";
             io::Error::new(io::ErrorKind::InvalidData, message)
         })

@@ -29,6 +29,7 @@ mod instant;
 mod lock;
 mod network;
 mod open_files;
+mod plain_text;
 pub mod planted;
 mod program;
 mod shared_rng;
@@ -52,7 +53,7 @@ pub use unvectored::Unvectored;
 #[doc(hidden)]
 pub use self::{
     client_kind::ClientKind, environment::TOKEN_VARIABLES, file_limit::FileLimit, hex::hex,
-    lock::lock, open_files::raise_open_files,
+    lock::lock, open_files::raise_open_files, plain_text::plain_text,
 };
 
 #[allow(deprecated, reason = "re-exports of deprecated aliases")]

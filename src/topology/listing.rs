@@ -51,7 +51,8 @@ impl Listing {
     ///
     /// Returns the problem and its remedy if the text is malformed, is incomplete or has no switch.
     pub fn parse(text: &str) -> Result<Self, String> {
-        let records = records(text)?;
+        let text = navarch_host::plain_text(text);
+        let records = records(&text)?;
         let peers = records.values().flat_map(|record| &record.peers);
         let missing = peers.filter(|(peer, _)| !records.contains_key(peer));
         if let Some((peer, line)) = missing.min_by_key(|(_, line)| *line) {
@@ -112,7 +113,7 @@ impl Listing {
 fn records(text: &str) -> Result<BTreeMap<Guid, Record<'_>>, String> {
     let mut records = BTreeMap::new();
     let (mut current, mut system) = (None, None);
-    for (line, number) in text.trim_start_matches('\u{feff}').lines().map(str::trim).zip(1..) {
+    for (line, number) in text.lines().map(str::trim).zip(1..) {
         let (fields, comment) = line.split_once('#').unwrap_or((line, ""));
         let named_guid = || {
             let name = fields.split('"').nth(1).and_then(|name| name.split_once('-'));
@@ -166,6 +167,14 @@ mod tests {
         [1](b2) \t\"S-00000000000000a1\"[1]\t\t# lid 2 lmc 0 \"rack\" lid 1 4xNDR\n\n\
         Ca\t1 \"H-00000000000000c2\"\t\t# \"Example Aggregation Node\"\n\n\
         Rt\t1 \"R-00000000000000d1\"\t\t# \"router\"\n";
+
+    #[test]
+    fn listing_with_cr_line_ends_has_the_same_devices_and_line_numbers() {
+        let parse = |text: &str| Listing::parse(text).map(|listing| listing.adapters);
+        for text in [LISTING.to_owned(), format!("{LISTING}Switch 8\n")] {
+            assert_eq!(parse(&text.replace('\n', "\r")), parse(&text));
+        }
+    }
 
     #[test]
     fn ibnetdiscover_parser_accepts_bom_and_crlf_and_counts_only_host_adapters_as_adapters() {

@@ -94,7 +94,7 @@ pub(crate) fn is_invisible(letter: char) -> bool {
 /// Returns an error message suffix with the line of the first invisible character outside a
 /// comment.
 fn invisible_character(text: &str) -> Option<String> {
-    text.trim_start_matches('\u{feff}').lines().zip(1..).find_map(|(line, number)| {
+    navarch_host::plain_text(text).lines().zip(1..).find_map(|(line, number)| {
         let code = u32::from(line.split('#').next()?.chars().find(|letter| is_invisible(*letter))?);
         Some(format!(
             "; line {number} has a no-break space or another invisible character (U+{code:04X}): \

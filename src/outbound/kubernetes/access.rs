@@ -97,7 +97,7 @@ impl Token {
                 let text = FileLimit::DEFAULT.read_text(path).map_err(|error| {
                     format!("cannot read token file {}: {error}", path.display())
                 })?;
-                Ok(Some(SecretString::from(text.trim_start_matches('\u{feff}').trim())))
+                Ok(Some(SecretString::from(text.trim())))
             }
             Self::Program(program) => {
                 program.token(clock).await.map(Some).map_err(|why| plugin_failed(program, &why))

@@ -239,7 +239,8 @@ impl Files {
 /// settings, but the SDK takes them for the continuation of a value.
 fn unindented(text: &str) -> String {
     let mut indent = None;
-    let lines = text.trim_start_matches('\u{feff}').lines().map(|line| {
+    let text = navarch_host::plain_text(text);
+    let lines = text.lines().map(|line| {
         let trimmed = line.trim_start();
         let own = line.len() - trimmed.len();
         if trimmed.starts_with('[') {
