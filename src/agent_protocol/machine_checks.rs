@@ -77,7 +77,7 @@ const fn counter(action: Action, limit: u32, window_ms: u64) -> Rule {
 }
 
 /// The built-in checks and their default settings.
-pub const BUILT_IN: [(&str, Rule); 32] = [
+pub const BUILT_IN: &[(&str, Rule)] = &[
     ("port-down", state(Action::Reboot, 0, 4 * MINUTE)),
     ("port-missing", state(Action::Reboot, 0, 10 * SECOND)),
     ("port-rate", state(Action::Reboot, 0, MINUTE)),
@@ -111,6 +111,11 @@ pub const BUILT_IN: [(&str, Rule); 32] = [
     ("version", state(Action::Hold, 0, 0)),
     ("clock", Rule { limit: Some(5), ..state(Action::Warn, 0, 0) }),
 ];
+
+/// Returns the names of the built-in checks.
+pub fn built_in_names() -> Vec<&'static str> {
+    BUILT_IN.iter().map(|(name, _)| *name).collect()
+}
 
 /// Returns the default settings of a built-in check.
 pub fn built_in(name: &str) -> Option<Rule> {

@@ -103,6 +103,7 @@ fn report(node: u64, number: u64, events: usize) -> api::ReportHealthRequest {
     };
     api::ReportHealthRequest {
         machine_facts: Default::default(),
+        coverage: Default::default(),
         node_id: node_id(node),
         results: ["boot", "nvml", "xid"].map(result).into(),
         events: (0..events).map(event).collect(),

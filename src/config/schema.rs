@@ -1,6 +1,6 @@
 //! Builds the JSON Schema of the configuration file from the declarations of its keys.
 
-use navarch_agent_protocol::machine_checks::BUILT_IN;
+use navarch_agent_protocol::machine_checks::built_in_names;
 use serde_json::{Map, Value, json};
 
 use crate::{
@@ -132,7 +132,7 @@ fn of_type(kind: &str) -> Value {
             duration
         }
         "MARKET_PRICES" => with_keys("map of number", &MARKETS),
-        "CHECKS" => with_keys("map of check", &BUILT_IN.map(|(name, _)| name)),
+        "CHECKS" => with_keys("map of check", &built_in_names()),
         _ if kind.contains(',') => choice(&kind.split_terminator(',').collect::<Vec<_>>()),
         block => json!({"$ref": format!("#/$defs/{block}")}),
     }

@@ -124,6 +124,8 @@ pub use instance::{
 };
 pub use level::{HIGHEST_LEVEL, LOWEST_LEVEL, needs_demand, required_level};
 #[doc(hidden)]
+pub use node::coverage::{CoverageState, UNREAD_GPUS_LABEL};
+#[doc(hidden)]
 pub use node::state::NodeState;
 pub use node::{
     command::{CommandState, NodeCommand},

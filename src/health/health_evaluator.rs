@@ -67,6 +67,9 @@ impl HealthEvaluator {
             proposal.observations.extend(events.into_vec());
             if !report.results.is_empty() {
                 proposal.machine_facts = node.changed_machine_facts(&report.machine_facts);
+                proposal.coverage = node
+                    .changed_coverage(&report.coverage)
+                    .filter(|_| fleet.supports(Feature::Coverage));
             }
         }
         Ok((verdict, proposal))

@@ -22,6 +22,7 @@ fn report(results: &[HealthStatus], events: usize) -> ReportHealthRequest {
     let xid = HealthEvent { event_type: HealthEventType::Xid.into(), ..HealthEvent::default() };
     ReportHealthRequest {
         machine_facts: Default::default(),
+        coverage: Default::default(),
         node_id: "n1".to_owned(),
         results: results.iter().map(result).collect(),
         events: vec![xid; events],

@@ -55,6 +55,7 @@ fn report() -> ReportHealthRequest {
     };
     ReportHealthRequest {
         machine_facts: Default::default(),
+        coverage: Default::default(),
         node_id: "m0".to_owned(),
         events: vec![
             event(HealthEventType::Xid, &[("xid_code", "79")]),

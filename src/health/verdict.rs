@@ -78,6 +78,7 @@ impl Verdict {
             observations: Vec::new(),
             lists_notices: false,
             machine_facts: None,
+            coverage: None,
         }
     }
 

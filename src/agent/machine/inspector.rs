@@ -150,8 +150,16 @@ impl Inspector {
     fn scan(&mut self, round: &Round) -> Vec<Finding> {
         let Self { paths, files, memory, settings, cards, .. } = self;
         let (sys, proc_dir) = (paths.sys_dir.as_deref(), &*paths.proc_dir);
-        let mut scan =
-            Scan { files, memory, settings, proc_dir, now_ms: round.now_ms, findings: Vec::new() };
+        let mut scan = Scan {
+            files,
+            memory,
+            settings,
+            proc_dir,
+            now_ms: round.now_ms,
+            findings: Vec::new(),
+            coverage: Default::default(),
+            is_once: !round.waits,
+        };
         let (mut drives, mounts): (_, Vec<Mount>) =
             (Vec::new(), mounts::check(&mut scan, sys.is_some()));
         // Report an empty sysfs as unknown. Otherwise every device would appear to be missing in a

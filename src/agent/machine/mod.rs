@@ -13,6 +13,7 @@
 //! | `custom`, `escapes` | Runs custom checks, and strips terminal escapes from their output |
 
 mod cards;
+mod coverage;
 mod custom;
 mod escapes;
 mod files;

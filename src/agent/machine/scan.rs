@@ -6,6 +6,7 @@ use navarch_agent_protocol::machine_checks::{Action, Rule, WARNING_LASTS_MS};
 use navarch_proto::api::{GetMachineChecksResponse, MachineChecks, MachineExpectations};
 
 use super::{
+    coverage::Coverage,
     files::Files,
     memory::{Lasting, Memory},
 };
@@ -58,6 +59,9 @@ pub(super) struct Scan<'a> {
     pub(super) proc_dir: &'a Path,
     pub(super) now_ms: u64,
     pub(super) findings: Vec<Finding>,
+    pub(super) coverage: Coverage,
+    /// Whether this is a one-time inspection, which cannot leave anything to a later scan.
+    pub(super) is_once: bool,
 }
 
 pub(super) fn rule(settings: &GetMachineChecksResponse, check: &str) -> Rule {

@@ -33,6 +33,7 @@ impl Workload for KnownWork {
                     let utilization =
                         liveness.last_seen(fleet, node.number).and_then(|one| one.utilization);
                     utilization.map_or(node.gpu_count == 0, |percent| percent < IDLE_BELOW)
+                        && !node.has_unread_gpus()
                 }
                 SchedulerAnswer::NotYet | SchedulerAnswer::Silent(_) => false,
             }

@@ -150,6 +150,7 @@ pub fn health_report(
     let events = fault.xid.map(xid_event).into_iter().collect();
     api::ReportHealthRequest {
         machine_facts: Default::default(),
+        coverage: Default::default(),
         node_id: node_id.to_owned(),
         results,
         events,

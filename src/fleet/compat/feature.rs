@@ -74,6 +74,8 @@ pub enum Feature {
     Problems,
     /// The serial numbers of GPUs, and the evidence of faults.
     Evidence,
+    /// The sources of health data that each agent can read.
+    Coverage,
     /// A rollout can expect a driver version.
     ExpectedDriver,
     /// Any join token that may register a node readmits it after a reset.
@@ -139,6 +141,7 @@ impl Feature {
             | Self::LastingHolds
             | Self::Problems
             | Self::Evidence
+            | Self::Coverage
             | Self::ExpectedDriver
             | Self::Readmission
             | Self::ConfiguredPrices

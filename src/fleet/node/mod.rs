@@ -1,10 +1,12 @@
 //! Nodes: their registration, liveness, scheduling state and commands.
 
 pub(crate) mod apply;
+mod blind_nodes;
 pub(crate) mod codec;
 pub(crate) mod command;
 pub(crate) mod command_codec;
 pub(crate) mod command_table;
+pub(crate) mod coverage;
 mod gpu_holders;
 mod inventory;
 pub(crate) mod liveness;

@@ -89,6 +89,8 @@ pub struct Node {
     pub awaits_preflight: bool,
     /// The versions and hardware counts that the agent reports. See [`Node::machine_facts`].
     pub(crate) machine_facts: Arc<str>,
+    /// The sources that the agent can read. See [`Node::coverage`].
+    pub(crate) coverage: Arc<str>,
     /// The time at which the node was cordoned as a spare. Any other scheduling change clears this.
     pub spare_since: Option<LogTime>,
     /// Whether the node was a spare when its last drain began.

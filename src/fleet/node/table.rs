@@ -2,7 +2,12 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use imbl::{OrdMap, OrdSet};
 
-use super::{gpu_holders::GpuHolders, liveness::LastSeen, model::Node};
+use super::{
+    blind_nodes::{BlindKeys, BlindNodes},
+    gpu_holders::GpuHolders,
+    liveness::LastSeen,
+    model::Node,
+};
 use crate::{
     breaker::model::Zone,
     compat::feature::Feature,
@@ -24,6 +29,7 @@ pub(crate) struct NodeTable {
     tracked: OrdSet<NodeId>,
     /// The active nodes on which their scheduler starts no jobs. See `Node::is_withheld`.
     withheld: OrdSet<NodeId>,
+    blind: BlindNodes,
     gpu_holders: GpuHolders,
     last_seen: OrdMap<NodeNumber, LastSeen>,
     next_number: u32,
@@ -41,6 +47,7 @@ impl Default for NodeTable {
             attention: OrdSet::new(),
             tracked: OrdSet::new(),
             withheld: OrdSet::new(),
+            blind: BlindNodes::default(),
             gpu_holders: GpuHolders::default(),
             last_seen: OrdMap::new(),
             // Node numbers start at 1, so that an unset field never matches a node.
@@ -121,6 +128,10 @@ impl NodeTable {
         self.withheld.iter().filter_map(|id| self.by_id.get(id))
     }
 
+    pub(crate) fn blind(&self) -> &BlindNodes {
+        &self.blind
+    }
+
     pub(crate) fn next_number(&self) -> u32 {
         self.next_number
     }
@@ -192,6 +203,7 @@ impl NodeTable {
         if node.is_withheld() {
             self.withheld.insert(node.id.clone());
         }
+        BlindKeys::of(&node).add_to(&mut self.blind, &node.id);
         self.by_id.insert(node.id.clone(), node);
     }
 
@@ -205,8 +217,14 @@ impl NodeTable {
         let (attention_before, tracked_before) = (stored.wants_attention(), stored.is_tracked());
         let (zone_before, withheld_before) = (stored.zone_key(), stored.is_withheld());
         let inventory_before = Arc::clone(&stored.inventory);
+        let blind_before = BlindKeys::of(stored);
         let node = Arc::make_mut(stored);
         change(node);
+        let blind = BlindKeys::of(node);
+        if blind != blind_before {
+            blind_before.remove_from(&mut self.blind, &node.id);
+            blind.add_to(&mut self.blind, &node.id);
+        }
         if node.inventory != inventory_before {
             self.gpu_holders.remove(node.number, &inventory_before);
             self.gpu_holders.add(node.number, &node.inventory);
@@ -251,6 +269,7 @@ impl NodeTable {
         self.attention.remove(&node.id);
         self.tracked.remove(&node.id);
         self.withheld.remove(&node.id);
+        BlindKeys::of(&node).remove_from(&mut self.blind, &node.id);
         self.leave_zone(&node.zone_key());
         if let Some(pool) = &node.pool {
             self.by_pool.remove(pool, &node.id);

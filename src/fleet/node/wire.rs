@@ -20,6 +20,7 @@ impl Node {
                 .machine_facts()
                 .map(|(key, value)| (key.into(), value.into()))
                 .collect(),
+            coverage: self.coverage().collect(),
             spare: self.spare_since.is_some(),
             location: self.location(),
             cordoned_in_scheduler: scheduler.cordoned_by_others.to_string(),

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{
-    breakers,
+    blind_spots, breakers,
     model::{MAX_NAMED, Problem, ProblemKind},
     nodes, recorded, rules,
 };
@@ -62,6 +62,7 @@ impl FleetState {
         all.extend(rules::problems(self, now));
         all.extend(breakers::problems(self, now));
         all.extend(nodes::problems(self, now));
+        all.extend(blind_spots::problems(self));
         self.hide_explained(&mut all, now);
         let combined = self.combine(&mut all, now);
         all.extend(combined);

@@ -8,6 +8,7 @@
 //! | `nodes`, `breakers`, `rules` | the problems that follow from the replicated state |
 //! | `recorded` | the problems that only the leader can detect, which it writes to the log |
 
+mod blind_spots;
 mod breakers;
 mod list;
 pub(crate) mod model;

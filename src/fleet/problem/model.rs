@@ -81,6 +81,8 @@ named_enum! {
         Rollout = "rollout",
         /// A health rule cannot be evaluated.
         HealthRule = "health-rule",
+        /// Agents cannot read a source of health data.
+        BlindSpot = "blind-spot",
         /// A controller keeps failing.
         Controller = "controller",
         /// The last backup is old.

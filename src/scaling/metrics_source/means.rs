@@ -114,8 +114,9 @@ impl Mean {
         // An unhealthy node counts as possibly busy unless it reports idle GPUs, because it may
         // still run jobs and a scale-down would remove it first.
         if percent == UTILIZATION_UNKNOWN || !in_service(node) {
-            self.unknown += u32::from(node.gpu_count > 0 && percent > 0);
-            self.has_unreporting_gpus |= node.gpu_count > 0 && last.is_some() && in_service(node);
+            let has_gpus = node.gpu_count > 0 || node.has_unread_gpus();
+            self.unknown += u32::from(has_gpus && percent > 0);
+            self.has_unreporting_gpus |= has_gpus && last.is_some() && in_service(node);
             return;
         }
         self.sum += u64::from(percent);

@@ -16,7 +16,7 @@ use crate::{
     },
     instance::apply::launch_failures,
     limits::{MAX_CONDITIONS, MAX_ID_BYTES, MAX_REASON_BYTES},
-    node::{apply::scheduling, machine_facts, model::Node},
+    node::{apply::scheduling, coverage, machine_facts, model::Node},
     operation::{
         apply::lifecycle::{Note, edit, settle_from},
         lifecycle::Lifecycle,
@@ -54,6 +54,10 @@ pub(crate) fn record(
     if let Some(facts) = &proposal.machine_facts {
         let facts = state.texts.share(cut(facts, machine_facts::MAX_BYTES));
         state.nodes.update(id, |record| record.machine_facts = facts);
+    }
+    if let Some(text) = &proposal.coverage {
+        let text = state.texts.share(cut(text, coverage::MAX_BYTES));
+        state.nodes.update(id, |record| record.coverage = text);
     }
     edit(state, id, |lifecycle| {
         // A full report of health checks or cloud notices clears the node conditions that it omits.

@@ -172,14 +172,14 @@ impl FleetState {
     }
 
     /// Returns whether an agent that cannot list GPU processes is no reason to wait: Navarch's own
-    /// work may have unloaded the driver, or the machine has never had a working one.
+    /// work may have unloaded the driver, or the machine has never had GPUs that can run work.
     pub(crate) fn expects_blind_agent(&self, node: &Node) -> bool {
         let is_changed = node.operation().is_some_and(|operation| {
             let member = self.rollout_of(operation).and_then(|one| one.member(node.id.as_str()));
             operation.has_tried_repair() || member.is_some_and(|member| member.is_retry)
         });
         let is_new = self.instance_of(node).is_some_and(|instance| !instance.adopted);
-        is_changed || (is_new && node.last_known_gpus() == 0)
+        is_changed || (is_new && node.last_known_gpus() == 0 && !node.has_unread_gpus())
     }
 
     /// Returns the agent's answer and its time, or `None` if the agent is no witness. A workload
@@ -199,7 +199,7 @@ impl FleetState {
         if is_silent {
             let was_free = match &agent.report {
                 Some((report, _)) => !report.in_use && report.error.is_empty(),
-                None => agent.utilization == Some(0),
+                None => agent.utilization == Some(0) && !node.has_unread_gpus(),
             };
             return match was_free {
                 true if node.is_lost() => None,

@@ -25,6 +25,7 @@ pub(crate) fn random(fleet: &Fleet, node_id: String, [one, two, three]: [u8; 3])
     };
     RecordVerdict {
         machine_facts: Default::default(),
+        coverage: Default::default(),
         verdict: i32::from(two),
         checks: i32::from(three % 4),
         events: i32::from(two % 4),
