@@ -10,7 +10,7 @@ fn sweep(state: SweepState, verdicts: &[CheckVerdict]) -> Sweep {
         node_id: format!("n{at}"),
         verdict: (*verdict).into(),
         reason: if *verdict == CheckVerdict::Unknown { "it runs a job" } else { "" }.to_owned(),
-        measurement: None,
+        ..SweepNode::default()
     };
     let nodes = verdicts.iter().enumerate().map(node).collect();
     Sweep { id: 3, pass: 1, state: state.into(), message: "why".into(), nodes, ..Sweep::default() }

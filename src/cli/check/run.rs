@@ -198,6 +198,11 @@ pub(super) fn outcome(sweep: &Sweep) -> Result<(), Failure> {
             names(&faulty)
         ));
     }
+    let wrong = sweep.nodes.iter().filter(|node| node.wrong_values).map(|node| &*node.node_id);
+    let wrong: Vec<_> = wrong.filter(|id| !faulty.contains(id)).collect();
+    if !wrong.is_empty() {
+        problems.push(format!("found wrong values of unknown cause on {}", names(&wrong)));
+    }
     match sweep.state() {
         SweepState::Stopped => problems.push(format!("was stopped: {}", sweep.message)),
         SweepState::Canceled => problems.push(format!("was canceled: {}", sweep.message)),

@@ -2,7 +2,6 @@
 //! its kind. Without that rule, a wrong minimum bandwidth or a broken image would cause one healthy
 //! node after another to be replaced.
 
-use navarch_fleet::limits::MAX_SWEEP_RUNS;
 use navarch_proto::api::{CheckRun, CheckRunState};
 
 use super::{
@@ -10,7 +9,7 @@ use super::{
     standing::{ROUNDS, current_runs, has_failed},
 };
 
-const CONTROL_ROUND: u32 = ROUNDS + 1;
+pub(super) const CONTROL_ROUND: u32 = ROUNDS + 1;
 
 impl Search<'_> {
     /// Returns whether all machines in a check run have the same hardware and settings as node
@@ -52,18 +51,20 @@ impl Search<'_> {
     /// passes on other machines of the same kind.
     pub(super) fn in_need_of_control(&self) -> impl Iterator<Item = &Candidate<'_>> {
         self.nodes.iter().filter(|node| {
-            self.is_suspect(node.id)
-                && self.member(node.id).is_some()
+            let needs_one = self.is_suspect(node.id)
                 && !self.can_pass(node.id)
-                && self.control(node.id).is_none()
-                && self.sweep.runs.len() < MAX_SWEEP_RUNS
+                && self.control(node.id).is_none();
+            self.is_under_test(node.id) && (needs_one || self.missing_controls(node.id) > 0)
         })
     }
 
-    /// Plans a run of the check on other machines of a suspect node's kind, if such a control run
-    /// is needed and enough of those machines are idle.
-    pub(super) fn control_round(&self) -> Option<CheckRun> {
+    /// Plans runs of the check on other machines of a suspect node's kind, if such control runs
+    /// are needed and enough of those machines are idle.
+    pub(super) fn control_round(&self) -> Option<Vec<CheckRun>> {
         self.in_need_of_control().find_map(|suspect| {
+            if self.missing_controls(suspect.id) > 0 {
+                return Some(self.clean_round(suspect)).filter(|runs| !runs.is_empty());
+            }
             let is_fit = |node: &&Candidate<'_>| {
                 node.kind == suspect.kind
                     && node.is_available()
@@ -73,7 +74,7 @@ impl Search<'_> {
             others.sort_by_key(|node| (!node.has_passed, node.domain));
             let chosen = others.get(..self.nodes_per_run() as usize)?;
             let node_ids = chosen.iter().map(|node| node.id.to_owned()).collect();
-            Some(CheckRun { round: CONTROL_ROUND, node_ids, ..CheckRun::default() })
+            Some(vec![CheckRun { round: CONTROL_ROUND, node_ids, ..CheckRun::default() }])
         })
     }
 

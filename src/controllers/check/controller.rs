@@ -113,6 +113,11 @@ impl Checks {
                 is_idle: self.0.is_idle(fleet, node, now),
                 has_passed: last.is_some_and(|one| one.verdict() == CheckVerdict::Passed),
                 measurement: last.and_then(|one| one.measurement),
+                wrong_runs: node
+                    .wrong_runs(now)
+                    .filter(|run| run.check == check.name)
+                    .cloned()
+                    .collect(),
             }
         });
         let nodes: Vec<_> = nodes.collect();

@@ -11,6 +11,7 @@
 //! | `standing` | each node's results in the current pass |
 //! | `pairs` | which nodes run together next |
 //! | `control` | control runs, which show that the check can pass on other machines |
+//! | `wrong_values` | whether wrong values are a node's fault |
 //! | `search` | a sweep's next step between two rounds |
 //! | `runs` | the start and the result of a run |
 //! | `routine` | the checks that are due without a request |
@@ -26,6 +27,7 @@ mod runs;
 mod search;
 mod standing;
 pub(crate) mod workload;
+mod wrong_values;
 
 #[cfg(test)]
 mod checks_test;

@@ -10,13 +10,9 @@ use super::{
     standing::Standing,
 };
 
-fn run(nodes: &[&Candidate<'_>], failures: usize) -> CheckRun {
+fn run(nodes: &[&Candidate<'_>], round: u32) -> CheckRun {
     let node_ids = nodes.iter().map(|node| node.id.to_owned()).collect();
-    CheckRun {
-        round: u32::try_from(failures + 1).unwrap_or(u32::MAX),
-        node_ids,
-        ..CheckRun::default()
-    }
+    CheckRun { round, node_ids, ..CheckRun::default() }
 }
 
 /// Pairs nodes by round-robin scheduling (the circle method), which gives each node a different
@@ -29,7 +25,7 @@ fn circle<'a, 'b>(
     let count = nodes.len();
     let turning = &mut nodes[(count + 1) % 2..];
     turning.rotate_left(pass.saturating_sub(1) as usize % turning.len().max(1));
-    runs.extend((0..count / 2).map(|at| run(&[nodes[at], nodes[count - 1 - at]], 0)));
+    runs.extend((0..count / 2).map(|at| run(&[nodes[at], nodes[count - 1 - at]], 1)));
     (count % 2 == 1).then(|| nodes[count / 2])
 }
 
@@ -47,7 +43,7 @@ impl Search<'_> {
     pub(super) fn first_round(&self) -> Vec<CheckRun> {
         let untested = self.waiting().filter(|node| self.standing(node).is_untested());
         if self.nodes_per_run() == 1 {
-            return untested.map(|node| run(&[node], 0)).collect();
+            return untested.map(|node| run(&[node], 1)).collect();
         }
         let mut domains = BTreeMap::<(Option<Domain<'_>>, &str), Vec<_>>::new();
         untested.for_each(|node| domains.entry((node.domain, &node.kind)).or_default().push(node));
@@ -63,7 +59,7 @@ impl Search<'_> {
         if self.nodes_per_run() == 1 {
             return self
                 .waiting()
-                .map(|node| run(&[node], self.standing(node).failed.len()))
+                .map(|node| run(&[node], self.standing(node).next_round()))
                 .collect();
         }
         let mut partners: Vec<_> =
@@ -71,7 +67,7 @@ impl Search<'_> {
         let mut runs = Vec::new();
         for node in self.waiting() {
             let partner = self.take_partner(node, &mut partners);
-            runs.extend(partner.map(|one| run(&[node, one], self.standing(node).failed.len())));
+            runs.extend(partner.map(|one| run(&[node, one], self.standing(node).next_round())));
         }
         if runs.is_empty() { self.without_trusted_partners() } else { runs }
     }
@@ -89,7 +85,7 @@ impl Search<'_> {
                 |one: &&Candidate<'_>| one.is_available() && self.member(one.id).is_none();
             let partner =
                 self.take_partner(node, &mut self.nodes.iter().filter(is_outside).collect());
-            runs.extend(partner.map(|one| run(&[node, one], 0)));
+            runs.extend(partner.map(|one| run(&[node, one], 1)));
         }
         runs
     }
@@ -99,7 +95,7 @@ impl Search<'_> {
     fn is_trusted(&self, node: &Candidate<'_>) -> bool {
         let standing = self.standing(node);
         let is_outside = || self.member(node.id).is_none() && standing.failed.is_empty();
-        standing.passed.is_some() || (node.has_passed && is_outside())
+        !self.is_open(node) && (standing.passed.is_some() || (node.has_passed && is_outside()))
     }
 
     /// Removes and returns the nearest partner with which the node has not yet failed the check,

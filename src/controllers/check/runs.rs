@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use navarch_agent_protocol::check_output::{CheckOutput, parse};
-use navarch_fleet::{CommandState, FleetState, LogTime, Node, NodeCommand};
+use navarch_fleet::{CommandState, Feature, FleetState, LogTime, Node, NodeCommand};
 use navarch_proto::{
     api::{ActiveCheck, CheckRun, CheckRunState, Measurement, Sweep},
     fleet::AdvanceSweep,
@@ -15,11 +15,13 @@ use super::workload::Workload;
 /// How long a scheduler may take to confirm a cordon.
 const CONFIRM_WITHIN_MS: u64 = 120_000;
 
-/// A check run's new state, message and measurement.
-type Outcome = (CheckRunState, String, Option<Measurement>);
+/// Returns a check run's new state, without the run's number.
+fn outcome(state: CheckRunState, message: String) -> CheckRun {
+    CheckRun { state: state.into(), message, ..CheckRun::default() }
+}
 
-fn no_result(message: String) -> Outcome {
-    (CheckRunState::NoResult, message, None)
+fn no_result(message: String) -> CheckRun {
+    outcome(CheckRunState::NoResult, message)
 }
 
 pub(super) fn is_open(run: &CheckRun) -> bool {
@@ -37,21 +39,15 @@ pub(super) fn advance(
     for run in sweep.runs.iter().filter(|run| is_open(run)) {
         let held = |id: &String| participant(fleet, id, now);
         let outcome = match run.node_ids.iter().map(held).collect::<Result<Vec<_>, _>>() {
-            Err(outcome) => Some(outcome),
+            Err(why) => Some(no_result(why)),
             Ok(nodes) if run.state() == CheckRunState::Running => result(fleet, check, &nodes),
             Ok(nodes) => preparation(fleet, run, &nodes, workload, now),
         };
         match outcome {
-            Some((CheckRunState::Running, ..)) => change.start.push(run.number),
-            Some((state, message, measurement)) => {
-                let (number, state) = (run.number, state.into());
-                change.results.push(CheckRun {
-                    number,
-                    state,
-                    message,
-                    measurement,
-                    ..CheckRun::default()
-                });
+            Some(new) if new.state() == CheckRunState::Running => change.start.push(run.number),
+            Some(new) => {
+                let wrong_values = new.wrong_values && fleet.supports(Feature::WrongValues);
+                change.results.push(CheckRun { number: run.number, wrong_values, ..new });
             }
             None => {}
         }
@@ -59,14 +55,10 @@ pub(super) fn advance(
     (change != AdvanceSweep::default()).then_some(change)
 }
 
-/// Looks up a node that takes part in a check run. Returns the run's outcome as an error if the
+/// Looks up a node that takes part in a check run. Returns the reason as an error if the
 /// node cannot continue. An open breaker ends the run, because measurements during a mass failure
 /// are not evidence about individual nodes.
-fn participant<'a>(
-    fleet: &'a FleetState,
-    id: &str,
-    now: LogTime,
-) -> Result<&'a Arc<Node>, Outcome> {
+fn participant<'a>(fleet: &'a FleetState, id: &str, now: LogTime) -> Result<&'a Arc<Node>, String> {
     let why = match fleet.node(id) {
         Some(node) if node.is_lost() => "sends no heartbeats",
         Some(node) if fleet.stopped_by(node, now).is_some() => {
@@ -75,7 +67,7 @@ fn participant<'a>(
         Some(node) if node.is_being_checked() => return Ok(node),
         _ => "is no longer reserved for the check",
     };
-    Err(no_result(format!("node {id} {why}")))
+    Err(format!("node {id} {why}"))
 }
 
 /// Starts a check run once all its cordoned nodes are confirmed idle. If a job started just before
@@ -86,7 +78,7 @@ fn preparation(
     nodes: &[&Arc<Node>],
     workload: &dyn Workload,
     now: LogTime,
-) -> Option<Outcome> {
+) -> Option<CheckRun> {
     let is_late = run.created_at.as_ref().map_or(0, to_unix_ms) + CONFIRM_WITHIN_MS <= now.as_ms();
     for node in nodes {
         let why = match workload.stays_idle(fleet, node, now) {
@@ -97,10 +89,10 @@ fn preparation(
         };
         return Some(no_result(format!("node {} {why}", node.id)));
     }
-    Some((CheckRunState::Running, String::new(), None))
+    Some(outcome(CheckRunState::Running, String::new()))
 }
 
-fn result(fleet: &FleetState, check: &ActiveCheck, nodes: &[&Arc<Node>]) -> Option<Outcome> {
+fn result(fleet: &FleetState, check: &ActiveCheck, nodes: &[&Arc<Node>]) -> Option<CheckRun> {
     let mut commands = Vec::new();
     for node in nodes {
         let operation = node.operation()?;
@@ -134,12 +126,14 @@ fn result(fleet: &FleetState, check: &ActiveCheck, nodes: &[&Arc<Node>]) -> Opti
 }
 
 /// Derives the outcome of a check run from the completed commands of its nodes.
-fn evaluate(check: &ActiveCheck, commands: &[&NodeCommand], distance: u32) -> Outcome {
+fn evaluate(check: &ActiveCheck, commands: &[&NodeCommand], distance: u32) -> CheckRun {
     let outputs: Vec<_> = commands.iter().map(|command| parse(&command.output)).collect();
     let (mut slowest, mut incomplete) = (None::<Measurement>, None);
     for output in outputs {
         match output {
-            CheckOutput::Wrong(what) => return (CheckRunState::Failed, what, None),
+            CheckOutput::Wrong(what) => {
+                return CheckRun { wrong_values: true, ..outcome(CheckRunState::Failed, what) };
+            }
             CheckOutput::Measured { bytes_per_second, size_bytes } => {
                 let measurement = Measurement { bytes_per_second, size_bytes, distance };
                 slowest =
@@ -151,13 +145,15 @@ fn evaluate(check: &ActiveCheck, commands: &[&NodeCommand], distance: u32) -> Ou
     }
     if let Some(failed) = commands.iter().find(|command| command.state == CommandState::Failed) {
         let error = failed.error.split_whitespace().collect::<Vec<_>>().join(" ");
-        return (CheckRunState::Failed, format!("on {}: {error}", failed.node_id), None);
+        return outcome(CheckRunState::Failed, format!("on {}: {error}", failed.node_id));
     }
     match (slowest, incomplete) {
-        (Some(measurement), _) => (CheckRunState::Measured, String::new(), Some(measurement)),
+        (Some(_), _) => {
+            CheckRun { measurement: slowest, ..outcome(CheckRunState::Measured, String::new()) }
+        }
         (None, Some(why)) => no_result(why),
         (None, None) if check.nodes == 1 && check.min_bytes_per_second == 0 => {
-            (CheckRunState::Passed, "the program succeeded".to_owned(), None)
+            outcome(CheckRunState::Passed, "the program succeeded".to_owned())
         }
         (None, None) => no_result(
             "the check's program printed neither an nccl-tests result table nor a JSON line with \

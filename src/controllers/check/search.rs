@@ -4,13 +4,14 @@
 use navarch_fleet::{Domain, LogTime, limits::MAX_SWEEP_RUNS};
 use navarch_proto::{
     api::{CheckRun, CheckRunState, CheckVerdict, Measurement, Sweep, SweepNode, SweepState},
-    fleet::AdvanceSweep,
+    fleet::{AdvanceSweep, WrongRun},
     timestamp::to_unix_ms,
 };
 
 use super::{
     baseline::Baseline,
     standing::{ROUNDS, Standings, current_runs, has_failed},
+    wrong_values::Evidence,
 };
 
 /// How long an active check waits for busy nodes to become idle after its last run. A node looks
@@ -33,6 +34,8 @@ pub(super) struct Candidate<'a> {
     pub(super) has_passed: bool,
     /// The measurement from the node's most recent run of this check.
     pub(super) measurement: Option<Measurement>,
+    /// The node's recent runs of this check that computed wrong values, in any sweep.
+    pub(super) wrong_runs: Vec<WrongRun>,
 }
 
 impl Candidate<'_> {
@@ -63,12 +66,20 @@ impl Search<'_> {
         self.nodes.get(self.nodes.binary_search_by(|one| one.id.cmp(id)).ok()?)
     }
 
-    /// Returns the nodes that still have to be tested or retested.
+    /// Returns whether the sweep may start further runs for the sake of node `id`.
+    pub(super) fn is_under_test(&self, id: &str) -> bool {
+        self.sweep.runs.len() < MAX_SWEEP_RUNS
+            && self.member(id).is_some_and(|member| member.verdict() != CheckVerdict::Faulty)
+    }
+
+    /// Returns whether a node still has to be tested or retested.
+    pub(super) fn is_open(&self, node: &Candidate<'_>) -> bool {
+        self.is_under_test(node.id)
+            && (self.standings.get(node.id).is_open() || self.needs_repeat(node))
+    }
+
     pub(super) fn open_members(&self) -> impl Iterator<Item = &Candidate<'_>> {
-        self.nodes.iter().filter(|node| {
-            self.member(node.id).is_some_and(|member| member.verdict() != CheckVerdict::Faulty)
-                && self.standings.get(node.id).is_open()
-        })
+        self.nodes.iter().filter(|node| self.is_open(node))
     }
 
     /// Returns the proposal that advances the active check, or `None` while it waits for busy
@@ -96,9 +107,13 @@ impl Search<'_> {
                 ..nothing
             });
         }
-        let (verdicts, mut prepare) = (self.new_verdicts(), self.later_round());
+        let mut prepare = self.later_round();
         if prepare.is_empty() {
-            prepare.extend(self.control_round());
+            prepare = self.control_round().unwrap_or_default();
+        }
+        let mut verdicts = self.new_verdicts();
+        if !prepare.is_empty() || self.may_continue_later(now) {
+            verdicts.retain(|one| self.missing_controls(&one.node_id) == 0);
         }
         if !verdicts.is_empty() || !prepare.is_empty() {
             return Some(AdvanceSweep { verdicts, prepare, ..nothing });
@@ -146,8 +161,19 @@ impl Search<'_> {
     fn new_verdicts(&self) -> Vec<SweepNode> {
         let verdict = |member: &SweepNode| {
             let standing = self.standings.get(&member.node_id);
+            let (node_id, evidence) = (member.node_id.clone(), self.evidence(&member.node_id));
             let (verdict, run, reason) = match (standing.passed, standing.failed.last()) {
                 _ if member.verdict() == CheckVerdict::Faulty => return None,
+                _ if evidence == Some(Evidence::Conclusive) => {
+                    return Some(SweepNode {
+                        reason: self.describe_evidence(&node_id)?,
+                        node_id,
+                        verdict: CheckVerdict::Faulty.into(),
+                        measurement: None,
+                        wrong_values: true,
+                    });
+                }
+                (Some(_), _) if evidence.is_some() => return None,
                 (Some(run), _) => (CheckVerdict::Passed, run, run.message.clone()),
                 (None, Some(run)) if self.is_to_blame(&member.node_id) => {
                     let how = if self.nodes_per_run() == 1 {
@@ -163,9 +189,15 @@ impl Search<'_> {
                 }
                 (None, _) => return None,
             };
-            let (node_id, measurement) = (member.node_id.clone(), run.measurement);
+            let measurement = run.measurement;
             let is_new = (member.verdict(), member.measurement) != (verdict, measurement);
-            is_new.then(|| SweepNode { node_id, verdict: verdict.into(), reason, measurement })
+            is_new.then(|| SweepNode {
+                node_id,
+                verdict: verdict.into(),
+                reason,
+                measurement,
+                wrong_values: false,
+            })
         };
         self.sweep.nodes.iter().filter_map(verdict).collect()
     }
@@ -193,7 +225,10 @@ impl Search<'_> {
         let members = self.sweep.nodes.iter().filter(|member| {
             let standing = self.standings.get(&member.node_id);
             match member.verdict() {
-                CheckVerdict::Passed => standing.passed.is_none() && !standing.failed.is_empty(),
+                CheckVerdict::Passed => {
+                    (standing.passed.is_none() && !standing.failed.is_empty())
+                        || self.evidence(&member.node_id).is_some()
+                }
                 verdict => verdict != CheckVerdict::Faulty,
             }
         });
@@ -202,11 +237,15 @@ impl Search<'_> {
             verdict: CheckVerdict::Unknown.into(),
             reason: reason(&member.node_id),
             measurement: None,
+            wrong_values: self.evidence(&member.node_id).is_some(),
         };
         members.map(unknown).collect()
     }
 
     fn why_undecided(&self, id: &str) -> String {
+        if let Some(reason) = self.describe_evidence(id) {
+            return reason;
+        }
         let standing = self.standings.get(id);
         if standing.is_faulty() {
             return self.why_not_blamed(id);

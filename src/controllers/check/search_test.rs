@@ -54,6 +54,7 @@ fn play_in_pool(
         is_idle: true,
         has_passed: number >= sweep.nodes.len(),
         measurement: None,
+        wrong_runs: Vec::new(),
     });
     let (nodes, mut rounds) = (nodes.collect::<Vec<_>>(), 0);
     let distance = |one: &str, two: &str| if one[..2] == two[..2] { 1 } else { 2 };

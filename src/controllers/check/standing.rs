@@ -14,10 +14,12 @@ const ATTEMPTS: usize = 3;
 /// One node's check runs, grouped by outcome.
 #[derive(Default)]
 pub(super) struct Standing<'a> {
-    /// The node's first successful run. One success is enough to pass this iteration of the check.
+    /// The node's first successful run. It outweighs every failure except wrong values.
     pub(super) passed: Option<&'a CheckRun>,
     pub(super) failed: Vec<&'a CheckRun>,
     pub(super) without_result: Vec<&'a CheckRun>,
+    /// The number of runs, with any outcome.
+    pub(super) runs: usize,
 }
 
 impl Standing<'_> {
@@ -28,6 +30,12 @@ impl Standing<'_> {
     /// Returns whether the node has neither passed nor been found faulty, and should be retested.
     pub(super) fn is_open(&self) -> bool {
         self.passed.is_none() && !self.is_faulty() && self.without_result.len() < ATTEMPTS
+    }
+
+    /// Returns the round of the node's next run. Runs after a success belong to the last round.
+    pub(super) fn next_round(&self) -> u32 {
+        let round = u32::try_from(self.failed.len() + 1).ok();
+        round.filter(|_| self.passed.is_none()).unwrap_or(ROUNDS)
     }
 
     pub(super) fn is_untested(&self) -> bool {
@@ -58,6 +66,7 @@ impl<'a> Standings<'a> {
         for run in current_runs(sweep) {
             for id in &run.node_ids {
                 let standing = known.entry(id.as_str()).or_default();
+                standing.runs += 1;
                 match run.state() {
                     CheckRunState::Passed => standing.passed = standing.passed.or(Some(run)),
                     _ if has_failed(run) => standing.failed.push(run),

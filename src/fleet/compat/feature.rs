@@ -80,6 +80,8 @@ pub enum Feature {
     ExpectedDriver,
     /// Any join token that may register a node readmits it after a reset.
     Readmission,
+    /// Wrong values in active checks are remembered, and are a fault of their own.
+    WrongValues,
     /// A machine without a recorded price counts at the configured one.
     ConfiguredPrices,
     /// A step that can end work needs a recent observation or its operation's own deadline.
@@ -144,6 +146,7 @@ impl Feature {
             | Self::Coverage
             | Self::ExpectedDriver
             | Self::Readmission
+            | Self::WrongValues
             | Self::ConfiguredPrices
             | Self::Occupancy
             | Self::ReturnToService

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use navarch_proto::{
     api::Suspect,
-    fleet::{DailyCounts, LastCheck, TrackRecord},
+    fleet::{DailyCounts, LastCheck, TrackRecord, WrongRun},
 };
 
 use super::model::Node;
@@ -27,6 +27,12 @@ impl Node {
     /// Returns the node's last verdict from the active check with this name.
     pub fn last_check(&self, name: &str) -> Option<&LastCheck> {
         self.track_record.as_ref()?.checks.iter().find(|one| one.check == name)
+    }
+
+    /// Returns the node's unexplained check runs with wrong values of the last 28 days.
+    pub fn wrong_runs(&self, now: LogTime) -> impl Iterator<Item = &WrongRun> {
+        let runs = self.track_record.iter().flat_map(|record| &record.wrong_runs);
+        runs.filter(move |run| LogTime::from_ms(run.at_ms).day().saturating_add(DAYS) > now.day())
     }
 
     /// Returns when the node's last repair ended.
@@ -101,7 +107,10 @@ impl FleetState {
                     "{failed_jobs:.1} of {jobs} jobs failed in {DAYS} days, at least \
                      {TIMES_THE_RATE} times the rate of the pool's other nodes"
                 ),
-                (false, false) => return None,
+                (false, false) => match node.wrong_runs(now).count() {
+                    0 => return None,
+                    runs => format!("wrong values in {runs} of its check runs in {DAYS} days"),
+                },
             };
             let pool = node.pool.as_ref().map(ToString::to_string).unwrap_or_default();
             let node_id = node.id.to_string();

@@ -8,6 +8,7 @@ use navarch_proto::{
     timestamp::to_unix_ms,
 };
 
+use super::wrong_runs;
 use crate::{
     check::queries::sweep_name,
     event::{Context, EventKind},
@@ -161,7 +162,7 @@ pub(super) fn record(
     if !was_open {
         return;
     }
-    run.finished_at = Some(now.to_timestamp());
+    (run.finished_at, run.wrong_values) = (Some(now.to_timestamp()), result.wrong_values);
     let (end, message) = match run.state() {
         CheckRunState::NoResult => (OperationState::Canceled, run.message.as_str()),
         CheckRunState::Failed => (OperationState::Failed, run.message.as_str()),
@@ -176,6 +177,10 @@ pub(super) fn record(
         operations::finish(state, context, node.id.as_str(), end, message);
         let reason = format!("a health check run of {} has ended", sweep_name(sweep.id));
         settle_from(state, context, &node, Note { kind: None, reason });
+    }
+    if run.wrong_values {
+        let node_ids = run.node_ids.clone();
+        wrong_runs::remember(state, sweep, &node_ids, now);
     }
 }
 

@@ -2,3 +2,4 @@
 
 mod check_runs;
 pub(crate) mod sweeps;
+mod wrong_runs;

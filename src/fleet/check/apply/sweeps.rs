@@ -7,7 +7,7 @@ use navarch_proto::{
     fleet::{Accepted, AdvanceSweep, LastCheck, StartSweep},
 };
 
-use super::check_runs;
+use super::{check_runs, wrong_runs};
 use crate::{
     check::queries::sweep_name,
     event::{Context, Event, EventKind, Subject},
@@ -189,7 +189,10 @@ fn judge(state: &mut FleetState, context: &mut Context<'_>, sweep: &mut Sweep, v
             node.count_today(now, |day| day.failed_checks = day.failed_checks.saturating_add(1));
         });
         let reason = format!("{check} ({}): {}", sweep_name(sweep.id), member.reason);
-        findings::record_failed_check(state, context, id, &reason);
+        findings::record_failed_check(state, context, id, &reason, member.wrong_values);
+        if member.wrong_values {
+            wrong_runs::forget(state, &sweep.pool, now, |own, run| own == id || run.partner == id);
+        }
     }
     sweep.nodes[index] = member;
 }
@@ -203,6 +206,9 @@ fn finish(
 ) {
     let message = cut(message, MAX_REASON_BYTES);
     check_runs::abandon_all(state, context, sweep, message);
+    if end == SweepState::Stopped {
+        wrong_runs::forget(state, &sweep.pool, context.now, |_, run| run.sweep_id == sweep.id);
+    }
     sweep.set_state(end);
     (sweep.message, sweep.finished_at) = (message.to_owned(), Some(context.now.to_timestamp()));
     context.emit(event(EventKind::CheckFinished, sweep).reason(message));
