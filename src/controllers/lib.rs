@@ -132,6 +132,10 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
             instance::launch::provisioner::Provisioner::new(Arc::clone(providers))
                 .with_unresolved_launches(unresolved_launches.clone()),
         ),
+        Box::new(pool::launch_groups::LaunchGroupController {
+            providers: Arc::clone(providers),
+            schedulers: schedulers.clone(),
+        }),
         Box::new(scheduler::members::Members(schedulers.clone())),
         Box::new(pool::spares::Spares::new(Arc::clone(liveness), schedulers.clone())),
         Box::new(

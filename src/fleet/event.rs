@@ -221,8 +221,10 @@ event_kinds! {
     RolloutResumed = "rollout-resumed";
     /// A rollout succeeded, failed or was canceled.
     RolloutFinished = "rollout-finished";
-    /// A pool's scheduler needs more nodes than before, or needs some after its demand was unknown.
+    /// A pool's scheduler needs more nodes than before, or fewer while a launch group is released.
     PoolDemandReported = "pool-demand-reported";
+    /// A pool released the machines of a multi-node job that lacked others, or ended that release.
+    LaunchGroupChanged = "launch-group-changed";
     /// A node's scheduler cannot use the node, or the reason for that has changed.
     NodeNotReady = "node-not-ready";
     /// A node became ready for jobs in its workload scheduler.

@@ -112,6 +112,7 @@ fn kind_level(kind: &Kind) -> u32 {
         | Kind::ChangeRollout(_) => 2,
         Kind::PauseFleet(_)
         | Kind::RecordMembers(_)
+        | Kind::RecordLaunchGroups(_)
         | Kind::RemoveNodes(_)
         | Kind::RecordProblems(_)
         | Kind::RecordJobs(_)

@@ -149,6 +149,7 @@ pub use pause::model::Pause;
 pub use pool::{
     backoffs::{back_off, doubled_delay_ms},
     external::EXTERNAL_PROVIDER,
+    launch_group::{gang_timeout_ms, launch_group_cost, launch_group_deadline},
     mode::Restriction,
 };
 pub use pool::{

@@ -17,6 +17,8 @@ use crate::{
 
 /// The value of `fatal_deadline` that turns early evictions off.
 const OFF: &str = "off";
+/// The value of `gang_timeout` that keeps an incomplete launch group.
+const NEVER: &str = "never";
 
 keys! {
     /// Selects a pool's jobs.
@@ -39,17 +41,32 @@ keys! {
         /// How long the scheduler may be unable to use a node. Default: twice
         /// `registration_timeout`.
         join_timeout: duration() => join_timeout_ms;
+        /// How long idle machines wait for the others that their multi-node job needs: a duration,
+        /// or `never`. Default: `10m`.
+        gang_timeout: Key::new("text").read(read_gang_timeout)
+            .write(|one| gang_timeout(one).map(|text| Yaml::plain(&text)))
+            .diff(|one, path, leaves| leaves.put(path, gang_timeout(one).unwrap_or_default()));
     }
 }
 
 fn read_fatal_deadline(block: &Section<'_>, key: &str, workload: &mut Workload) {
-    let Some(text) = block.text(key) else { return };
+    (workload.fatal_deadline_ms, workload.keeps_dead_jobs) = read_limit(block, key, OFF);
+}
+
+fn read_gang_timeout(block: &Section<'_>, key: &str, workload: &mut Workload) {
+    (workload.gang_timeout_ms, workload.keeps_partial_gangs) = read_limit(block, key, NEVER);
+}
+
+/// Reads a time limit in milliseconds, and whether the value is the word `unlimited` instead.
+fn read_limit(block: &Section<'_>, key: &str, unlimited: &str) -> (u64, bool) {
+    let Some(text) = block.text(key) else { return (0, false) };
     match parse_duration(&text).ok().and_then(|one| u64::try_from(one.as_millis()).ok()) {
-        Some(ms @ 1..) => workload.fatal_deadline_ms = ms,
-        _ if text == OFF => workload.keeps_dead_jobs = true,
+        Some(ms @ 1..) => (ms, false),
+        _ if text == unlimited => (0, true),
         _ => {
-            let remedy = "use a duration greater than zero, such as `30s`, or `off`";
-            block.problem(key, format!("{text:?} is not valid; {remedy}"));
+            let remedy = "use a duration greater than zero, such as `30s`";
+            block.problem(key, format!("{text:?} is not valid; {remedy}, or `{unlimited}`"));
+            (0, false)
         }
     }
 }
@@ -58,6 +75,14 @@ fn read_fatal_deadline(block: &Section<'_>, key: &str, workload: &mut Workload) 
 fn fatal_deadline(workload: &Workload) -> Option<String> {
     match workload.fatal_deadline_ms {
         0 => workload.keeps_dead_jobs.then(|| OFF.to_owned()),
+        ms => Some(format_millis(ms)),
+    }
+}
+
+/// Formats `gang_timeout`. Returns `None` for the default.
+fn gang_timeout(workload: &Workload) -> Option<String> {
+    match workload.gang_timeout_ms {
+        0 => workload.keeps_partial_gangs.then(|| NEVER.to_owned()),
         ms => Some(format_millis(ms)),
     }
 }

@@ -223,7 +223,9 @@ fn view(
 /// may exceed the pool's limits.
 fn proposal(pool: &Pool, limits: Limits, decision: Decision) -> Option<SetPoolTarget> {
     let target = limits.clamp(decision.target);
-    let starts_cooldown = decision.starts_cooldown();
+    // A job may start on a machine that a launch group releases. The target must then rise at once.
+    let is_release = target < pool.target && pool.gang_limit().is_some();
+    let starts_cooldown = decision.starts_cooldown() && !is_release;
     let mut reason = decision.reason;
     reason.truncate(reason.floor_char_boundary(MAX_REASON_BYTES));
     let last = pool.decision.as_ref().map_or("", |last| last.cause.as_str());

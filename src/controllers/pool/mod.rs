@@ -3,12 +3,14 @@
 //! | module | contents |
 //! |---|---|
 //! | `autoscaler` | the controller that sets each pool's target from its strategy and limits |
+//! | `launch_groups` | the controller that moves or releases the machines of an incomplete multi-node job |
 //! | `scale_down` | the controller that drains and terminates instances above the target |
 //! | `removals` | creates and cancels the operations that remove surplus machines |
 //! | `spares` | the controller that activates spares and turns surplus nodes into spares |
 //! | `retirement` | the controller that deletes removed pools and providers once they are empty |
 
 pub(crate) mod autoscaler;
+pub(crate) mod launch_groups;
 pub(crate) mod removals;
 pub(crate) mod retirement;
 pub(crate) mod scale_down;

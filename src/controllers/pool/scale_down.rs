@@ -122,7 +122,8 @@ impl ScaleDown {
         candidates.sort_by_cached_key(|one| {
             let occupation = occupation(one);
             let is_there = occupation >= Occupation::Busy || !plan.may_be_gone(one);
-            (!is_being_reclaimed(fleet, one), is_there, occupation, is_held(one))
+            let is_wanted = occupation >= Occupation::Busy || pool.keeps_prepaid(one);
+            (!is_being_reclaimed(fleet, one), is_there, is_wanted, occupation, is_held(one))
         });
         for one in candidates.split_off(plan.count.min(candidates.len())) {
             choice.kept.insert(one.id.as_str(), "the scale-down chose another machine".to_owned());

@@ -1,4 +1,4 @@
-use navarch_fleet::{FleetState, Instance, Node, describe_jobs};
+use navarch_fleet::{Cause, FleetState, Instance, Node, describe_jobs};
 use navarch_scheduler::{SchedulerNode, Work};
 
 use super::{
@@ -25,7 +25,44 @@ pub(crate) enum Occupation {
     Protected,
 }
 
+/// When a waiting job can use a machine that is billed and runs no work.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Availability {
+    Ready,
+    /// The machine is booting, joining the scheduler or being checked.
+    Starting,
+}
+
 impl SchedulerView {
+    /// Returns when a waiting job can use a live instance. Returns `None` if it has no machine yet,
+    /// or if the machine is in use, a spare, broken or leaving.
+    pub(crate) fn availability(
+        &self,
+        fleet: &FleetState,
+        instance: &Instance,
+    ) -> Option<Availability> {
+        instance.provider_ref.as_ref().filter(|_| !instance.is_being_replaced())?;
+        let occupation = self.occupation(fleet, instance);
+        if matches!(occupation, Occupation::Busy | Occupation::CordonedByOthers) {
+            return None;
+        }
+        let Some(node) = fleet.node_of_instance(instance.id.as_str()) else {
+            // A flex-start request waits for capacity, and is not billed until it boots.
+            let is_queued = &*instance.market == "flex" && instance.booted_at.is_none();
+            return (!is_queued).then_some(Availability::Starting);
+        };
+        let not_ready = self.not_ready.get(node.id.as_str());
+        let is_out = node.spare_since.is_some()
+            || node.health.latched
+            || node.is_lost()
+            || node.operation().is_some_and(|one| one.cause == Cause::ScaleDown)
+            || not_ready.is_some_and(|one| !one.is_joining);
+        let is_open =
+            |seen: &SchedulerNode| seen.cordoned_by_us.is_none() && seen.not_ready.is_none();
+        let is_ready = not_ready.is_none() && self.node(node.id.as_str()).is_some_and(is_open);
+        (!is_out).then_some(if is_ready { Availability::Ready } else { Availability::Starting })
+    }
+
     /// Returns how an instance's machine is being used. A machine unknown to the scheduler counts
     /// as idle, unless an unidentified busy node could be that machine.
     pub(crate) fn occupation(&self, fleet: &FleetState, instance: &Instance) -> Occupation {

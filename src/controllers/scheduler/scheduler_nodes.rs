@@ -23,7 +23,7 @@ pub(crate) const NAME: &str = "scheduler-nodes";
 /// responses that arrive later.
 const PASS_TIMEOUT: Duration = Duration::from_secs(1);
 /// Event kinds that trigger an immediate sync, because they determine whether jobs may start on a
-/// node.
+/// node, or count toward demand.
 const CHANGES: &[EventKind] = &[
     EventKind::NodeCordoned,
     EventKind::NodeUncordoned,
@@ -31,6 +31,7 @@ const CHANGES: &[EventKind] = &[
     EventKind::NodeHealthChanged,
     EventKind::NodeLost,
     EventKind::NodeFound,
+    EventKind::LaunchGroupChanged,
 ];
 
 /// The controller that polls each scheduler, applies the fleet's cordons and drains to it, and

@@ -94,6 +94,8 @@ pub enum Feature {
     DemandBackoffs,
     /// The records of jobs that were hit by a fault, signaled or ended.
     JobRecords,
+    /// A multi-node job gets all of its machines, or they are released.
+    LaunchGroups,
     /// Other systems remove machines and upgrade their drivers, and replace them on request.
     Owners,
     /// An operator can pause the whole fleet.
@@ -153,6 +155,7 @@ impl Feature {
             | Self::Incidents
             | Self::DemandBackoffs
             | Self::JobRecords
+            | Self::LaunchGroups
             | Self::Owners
             | Self::FleetPause
             | Self::TypedReasons => 3,

@@ -5,6 +5,7 @@ pub(crate) mod backoffs;
 pub(crate) mod codec;
 pub(crate) mod cooldown;
 pub(crate) mod external;
+pub(crate) mod launch_group;
 pub(crate) mod membership;
 pub(crate) mod metrics;
 pub(crate) mod mode;

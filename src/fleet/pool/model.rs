@@ -1,7 +1,8 @@
 use std::sync::Arc;
 
 use navarch_proto::fleet::{
-    DemandBackoffs, ExternalStatus, LastDecision, LearnedShapes, PoolDemand, SpareTotals,
+    DemandBackoffs, ExternalStatus, LastDecision, LaunchGroups, LearnedShapes, PoolDemand,
+    SpareTotals,
 };
 
 use super::cooldown::Cooldown;
@@ -61,6 +62,8 @@ pub struct Pool {
     pub repurchased_at: Vec<LogTime>,
     /// Cost and usage totals of the pool's spares, or `None` if it never had one.
     pub spare_totals: Option<SpareTotals>,
+    /// The machines that the pool collects for multi-node jobs. Not recorded below feature level 3.
+    pub launch_groups: Option<Arc<LaunchGroups>>,
     /// The GPU time that active checks have used, in milliseconds.
     pub check_gpu_ms: u64,
     /// The selection and cost of an external pool.

@@ -69,6 +69,8 @@ named_enum! {
         PoolConflict = "pool-conflict",
         /// A pool's selector or partition matches no node, or nodes without an agent.
         PoolSelector = "pool-selector",
+        /// A multi-node job keeps getting only some of its machines.
+        LaunchGroup = "launch-group",
         /// A pool cannot launch the machines that it lacks.
         PoolShort = "pool-short",
         /// A pool has repeatedly launched and released machines that ran no work.

@@ -7,7 +7,11 @@ use navarch_proto::fleet::{PoolSpec, RuleRemarkKind};
 use super::model::{Problem, ProblemKind};
 use crate::{
     cost::prices::UPPER_BOUND_NOTE,
-    pool::{backoffs, model::Pool},
+    pool::{
+        backoffs,
+        launch_group::{GANG_TIMEOUT_MS, gang_timeout_ms, incomplete_since},
+        model::Pool,
+    },
     rollout::model::{MemberState, Rollout, RolloutState},
     state::FleetState,
     time::{DAY_MS, LogTime},
@@ -47,6 +51,7 @@ pub(super) fn problems(fleet: &FleetState, now: LogTime) -> Vec<Problem> {
             all.extend(
                 backoffs::job_problem(fleet, pool, now).map(|one| one.alert_after(SHORT_FOR)),
             );
+            all.extend(failing_group(pool).or_else(|| unlimited_group(spec, pool, now)));
             all.extend(budget_marks(fleet, spec, now));
         }
     }
@@ -120,6 +125,28 @@ fn short(fleet: &FleetState, pool: &Pool) -> Option<Problem> {
     let problem = Problem::of_pool(ProblemKind::PoolShort, name, text).alert_after(SHORT_FOR);
     let is_held = counts.size() < target && !reason.is_empty() && !fleet.is_paused(name);
     (is_held || fleet.firing_since(&problem.key).is_some()).then_some(problem)
+}
+
+/// Reports a launch group that has timed out more than once.
+fn failing_group(pool: &Pool) -> Option<Problem> {
+    let deferred = pool.deferred_group().filter(|group| group.attempt > 1);
+    let group = deferred.or(pool.active_group().filter(|group| group.attempt > 2))?;
+    let (name, job, nodes) = (pool.name.as_str(), &group.job, group.nodes);
+    let text = format!("pool {name} has repeatedly failed to get all {nodes} machines for {job}");
+    let since = LogTime::from_ms(group.since_ms);
+    Some(Problem::of_pool(ProblemKind::LaunchGroup, name, text).since(since))
+}
+
+/// Reports a launch group without a timeout, once the default timeout would have released it.
+fn unlimited_group(spec: &PoolSpec, pool: &Pool, now: LogTime) -> Option<Problem> {
+    let group = pool.active_group().filter(|_| gang_timeout_ms(spec).is_none())?;
+    let since = incomplete_since(group).filter(|at| at.plus_ms(GANG_TIMEOUT_MS) <= now)?;
+    let (name, job, count, nodes) = (&spec.name, &group.job, group.members.len(), group.nodes);
+    let text = format!(
+        "pool {name} keeps {count} of {nodes} machines idle for {job}, without a time limit \
+         (workload.gang_timeout: never)"
+    );
+    Some(Problem::of_pool(ProblemKind::LaunchGroup, name, text).since(since))
 }
 
 /// Reports the highest cost budget threshold that the pool has crossed this month. The lower ones

@@ -34,7 +34,8 @@ pub struct Place<'a> {
     pub instance_type: String,
     /// The provider's name for the instance type.
     pub native_type: &'a str,
-    /// Whether the capacity reservation of the pool's provider entry is known to be full.
+    /// Whether the capacity reservation of the pool's provider entry is known to be full, or the
+    /// zone had no room for the pool's launch group.
     pub is_full: bool,
 }
 
@@ -100,6 +101,7 @@ impl<'a> Places<'a> {
         let places = types.iter().flat_map(|instance_type| {
             zones.iter().cloned().map(|(region, zone)| {
                 let instance_type = instance_type.clone();
+                let is_full = is_full || placement.has_left(&entry.name, &region, &zone);
                 Place { pool, entry, provider, region, zone, instance_type, native_type, is_full }
             })
         });

@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use navarch_fleet::{FleetState, Instance, InstanceState, LaunchPlace, LogTime, NEAR_MS};
-use navarch_proto::fleet::{FailureKind, PoolProvider, PoolSpec, ProviderSpec};
+use navarch_proto::fleet::{FailureKind, LaunchZone, PoolProvider, PoolSpec, ProviderSpec};
 
 use super::{Place, Reading};
 use crate::drift::{Drift, is_spot};
@@ -32,6 +32,8 @@ pub struct PlacementState {
     last_end: LogTime,
     is_single_zone: bool,
     home: Option<Home>,
+    /// The zones that had no room for the whole of the pool's launch group.
+    full_zones: Vec<LaunchZone>,
 }
 
 /// One of a pool's zones and its recent launch results.
@@ -68,6 +70,9 @@ impl PlacementState {
             home: pool.single_zone.then(|| home(fleet, pool, now)).flatten(),
             ..Self::default()
         };
+        if let Some(group) = record.and_then(|pool| pool.active_group()) {
+            state.full_zones.clone_from(&group.full_zones);
+        }
         let failures = record.iter().flat_map(|pool| &pool.launch_failures);
         for failures in failures.filter(|one| one.until > now) {
             state.zones.entry(Arc::clone(&failures.place.zone)).or_default().failing = true;
@@ -84,6 +89,24 @@ impl PlacementState {
             fleet.instances_in_pool(&pool.name).for_each(|instance| state.add(instance));
         }
         state
+    }
+
+    /// Returns the state that the pool would have after its launch group has left `zone`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn after_leaving(mut self, zone: &LaunchZone) -> Self {
+        self.full_zones.push(zone.clone());
+        Self { home: None, ..self }
+    }
+
+    /// Returns whether a launch could end up in a zone that the pool's launch group has left. An
+    /// empty region or zone lets the provider choose.
+    pub(super) fn has_left(&self, provider: &str, region: &str, zone: &str) -> bool {
+        self.home.is_none()
+            && self.full_zones.iter().any(|full| match zone {
+                "" => full.provider == provider && (region.is_empty() || full.region == region),
+                zone => full.zone == zone,
+            })
     }
 
     fn add(&mut self, instance: &Instance) {

@@ -4,6 +4,7 @@ mod check_clearing;
 mod conditions;
 mod instance;
 mod job;
+mod launch_groups;
 mod lines;
 mod node;
 mod operation;

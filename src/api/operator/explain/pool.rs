@@ -9,6 +9,7 @@ use navarch_store::liveness::Liveness;
 use tonic::Status;
 
 use super::{
+    launch_groups,
     lines::{breakers, finding, paused, when},
     pool_launches, pool_operations, pool_workload,
 };
@@ -33,6 +34,7 @@ pub(in crate::operator) fn explain(
     let mut findings =
         members(fleet, pool).unwrap_or_else(|| vec![finding("target", target(pool, now))]);
     findings.extend(pool_workload::demand(pool, now));
+    findings.extend(launch_groups::findings(spec, pool, now));
     findings.extend(autoscaler(pool, autoscalers));
     findings.extend(gates(fleet, spec, pool, now));
     if spec.external.is_none() {

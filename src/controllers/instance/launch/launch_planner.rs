@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use navarch_config::{market_of, price};
 use navarch_fleet::{Feature, FleetState, Instance, LogTime};
 use navarch_host::planted::{self, Bug};
-use navarch_proto::fleet::{PoolProvider, PoolSpec, RequestInstance};
+use navarch_proto::fleet::{FailureKind, LaunchZone, PoolProvider, PoolSpec, RequestInstance};
 use navarch_provider::{
     drift::{instance_type, regions},
     launch::{DeliveryFault, NoPlace, Offer, Place, PlacementState, Places},
@@ -114,8 +114,8 @@ impl LaunchPlanner<'_> {
             .map_err(|error| LaunchHold::Misconfigured(error.to_string()))?;
         let candidate = |entry| self.candidate(pool, entry);
         let candidates: Vec<Candidate> = pool.providers.iter().map(candidate).collect();
-        // A reservation that looks full is still tried, but last, because only its provider knows
-        // for sure.
+        // A reservation or zone that looks full is still tried, but last, because only its provider
+        // knows for sure.
         let (mut reasons, mut full) = (Vec::new(), None);
         let awaited = self.awaited_zones(pool);
         for index in rank(strategy, &candidates, placement.count) {
@@ -176,6 +176,28 @@ impl LaunchPlanner<'_> {
             place.offering().is_some_and(|one| self.fleet.lacks_capacity(&one, self.now))
         };
         !places.is_empty() && places.iter().all(out_of_capacity)
+    }
+
+    /// Returns whether the only zone of a pool has no capacity, and an untried zone may have some.
+    /// The backoff after a quota error covers the region, whose other zones are therefore not tried.
+    pub(crate) fn should_leave(&self, pool: &PoolSpec, zone: &LaunchZone) -> bool {
+        let is_refused = |place: &Place<'_>| {
+            let backoff = place.offering().and_then(|one| self.fleet.backoff_of(&one));
+            backoff.is_some_and(|(closed, backoff)| {
+                // No launch was refused if the provider accepted it and then found no capacity.
+                let kind = self.fleet.refusal_kind(closed).unwrap_or(FailureKind::Capacity);
+                backoff.until > self.now
+                    && !backoff.bad_gpu
+                    && matches!(kind, FailureKind::Capacity | FailureKind::Quota)
+            })
+        };
+        let placement = PlacementState::first(self.fleet, pool, self.now);
+        let here = self.all_places(pool, &placement);
+        let placement = placement.after_leaving(zone);
+        let is_open = |one: &Place<'_>| !one.is_full && self.hold(pool, one, &placement).is_none();
+        !here.is_empty()
+            && here.iter().all(is_refused)
+            && self.all_places(pool, &placement).iter().any(is_open)
     }
 
     /// Returns whether a replacement could use the capacity that `instance` occupies.

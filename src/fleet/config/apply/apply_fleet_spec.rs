@@ -146,6 +146,7 @@ fn new_pool(spec: &PoolSpec) -> Result<Arc<Pool>, Refusal> {
         shapes: None,
         backoffs: Arc::default(),
         spare_totals: None,
+        launch_groups: None,
         check_gpu_ms: 0,
         external: None,
         jobs_counted_ms: 0,

@@ -97,6 +97,7 @@ fn required_mode(kind: &Kind) -> RequiredMode {
 | Kind::RecordProblems(_)
         | Kind::RecordSchedulerNodes(_)
         | Kind::RecordMembers(_)
+        | Kind::RecordLaunchGroups(_)
         | Kind::HoldScaleDown(_)
         | Kind::RecordPoolDemand(_)
         | Kind::RecordBoot(_)

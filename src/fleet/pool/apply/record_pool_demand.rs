@@ -32,9 +32,12 @@ pub(crate) fn apply(
     }
     if let Some(demand) = proposal.demand {
         // Only an increase emits an event, which wakes the autoscaler. A decrease waits for the
-        // autoscaler's next run, because demand also drops briefly between two jobs.
+        // autoscaler's next run, because demand also drops briefly between two jobs. The
+        // release of a launch group must not wait.
         let before = pool.demand.as_ref().and_then(|known| known.nodes);
-        if let Some(nodes) = demand.nodes.filter(|nodes| *nodes > before.unwrap_or(0)) {
+        let is_release = pool.gang_limit().is_some() && demand.nodes < before;
+        if let Some(nodes) = demand.nodes.filter(|nodes| is_release || *nodes > before.unwrap_or(0))
+        {
             let before = before.map_or("unknown".to_owned(), |nodes| nodes.to_string());
             let event =
                 Event::new(EventKind::PoolDemandReported, Subject::Pool(pool.name.as_str()));
@@ -52,7 +55,9 @@ pub(crate) fn apply(
 /// from earlier ones, the recorded demand of pools that no longer autoscale on it, and the backoffs
 /// of pools that have changed in any way.
 pub(crate) fn forget_changed(pools: &mut [Arc<Pool>], before: &FleetSpec, after: &FleetSpec) {
-    for pool in pools.iter_mut().filter(|pool| pool.shapes.is_some() || pool.demand.is_some()) {
+    for pool in pools.iter_mut().filter(|pool| {
+        pool.shapes.is_some() || pool.launch_groups.is_some() || pool.demand.is_some()
+    }) {
         let name = pool.name.as_str();
         let specs = find_pool(before, name).zip(find_pool(after, name));
         let is_same = specs.is_some_and(|(old, new)| {
@@ -67,7 +72,8 @@ pub(crate) fn forget_changed(pools: &mut [Arc<Pool>], before: &FleetSpec, after:
         let demand = pool.demand.clone().filter(|_| follows);
         let is_unchanged = is_same && specs.is_some_and(|(old, new)| old == new);
         let backoffs = if is_unchanged { Arc::clone(&pool.backoffs) } else { Arc::default() };
-        *pool = Arc::new(Pool { shapes, demand, backoffs, ..(**pool).clone() });
+        let launch_groups = pool.launch_groups.clone().filter(|_| is_same && follows);
+        *pool = Arc::new(Pool { shapes, launch_groups, demand, backoffs, ..(**pool).clone() });
     }
 }
 

@@ -32,7 +32,8 @@ pub(crate) fn apply(
     if served.is_none() {
         after.repurchased_at.clear();
         (after.shapes, after.demand) = (None, None);
-        if std::mem::take(&mut after.backoffs) != Arc::default() {
+        let had_groups = after.launch_groups.take().is_some();
+        if std::mem::take(&mut after.backoffs) != Arc::default() || had_groups {
             // A poll that is in progress must not restore them.
             after.revision = after.revision.next();
         }
