@@ -8,7 +8,7 @@
 //! | `driver_files`, `host_root`, `reset` | Finds the host's driver and GPUs, and resets them |
 //! | `nvml_readings` | Metrics and processes of one GPU, each of which may be unknown |
 //! | [`GpuEvents`] (`events`), [`GpuReading`] | Buffered events, error counters and temperatures |
-//! | [`GpuLinks`] (`links`) | NVLinks, the fabric state and throttling |
+//! | [`GpuLinks`] (`links`), `link_errors` | NVLinks and their errors, the fabric state, SRAM and throttling |
 //! | `counters` | Derives events from error counters and temperatures |
 //! | [`FakeGpus`] | Simulated GPUs with plausible metrics |
 //! | [`NoGpus`] | A source without GPUs |
@@ -21,6 +21,7 @@ mod driver_files;
 mod events;
 mod fake;
 mod host_root;
+mod link_errors;
 mod links;
 mod none;
 mod nvml;

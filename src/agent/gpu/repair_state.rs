@@ -96,7 +96,7 @@ impl RepairStates {
     }
 }
 
-fn whole(value: SampleValue) -> u64 {
+pub(super) fn whole(value: SampleValue) -> u64 {
     match value {
         SampleValue::U32(value) => value.into(),
         SampleValue::U64(value) => value,

@@ -34,6 +34,11 @@ pub(super) fn is_pci_address(text: &str) -> bool {
     text.matches(':').count() == 2 && text.contains('.') && text.split([':', '.']).all(is_part)
 }
 
+/// Returns a PCI address without its function number.
+pub(super) fn slot(address: &str) -> &str {
+    address.split_once('.').map_or(address, |(slot, _)| slot)
+}
+
 /// Returns the PCI address of the `device` of an entry in `/sys/class`.
 pub(super) fn address(files: &mut Files, entry: &Path) -> Option<String> {
     let slot = |text: &str| {
@@ -131,34 +136,6 @@ fn is_fabric_card(files: &mut Files, path: &Path) -> bool {
     !(files.exists(&path.join("device/physfn"))
         || files.exists(&path.join("device/sfnum"))
         || files.text(&path.join("device/vpd")).is_ok_and(|vpd| vpd.contains("SW_MNG")))
-}
-
-/// Records the network cards that carry the default route. They serve the machine's own traffic, so
-/// their failure already shows as missing heartbeats. proc_pid_net(5) describes the routing table
-/// files.
-pub(super) fn note_default_routes(scan: &mut Scan<'_>, sys: &Path, cards: &[Card]) {
-    let mut interfaces = Vec::new();
-    for (file, destination, mask, interface) in [("route", 1, 7, 0), ("ipv6_route", 0, 1, 9)] {
-        let table = scan.files.text(&scan.proc_dir.join("net").join(file)).unwrap_or_default();
-        interfaces.extend(table.lines().filter_map(|line| {
-            let fields: Vec<_> = line.split_ascii_whitespace().collect();
-            let is_zero =
-                |at: usize| fields.get(at).is_none_or(|one| one.bytes().all(|digit| digit == b'0'));
-            let name = fields.get(interface)?;
-            (is_zero(destination) && is_zero(mask)).then(|| (*name).to_owned())
-        }));
-    }
-    // Follow bonds, bridges and VLANs down to their underlying interfaces.
-    let mut seen = BTreeSet::new();
-    while let Some(name) = interfaces.pop() {
-        if seen.insert(name.clone()) {
-            let entries = scan.files.names(&sys.join("class/net").join(name)).unwrap_or_default();
-            let lower = entries.iter().filter_map(|entry| entry.strip_prefix("lower_"));
-            interfaces.extend(lower.map(str::to_owned));
-        }
-    }
-    let routed = cards.iter().filter(|card| card.interfaces.iter().any(|one| seen.contains(one)));
-    scan.memory.default_routes.extend(routed.map(|card| card.address.clone()));
 }
 
 impl Card {

@@ -1,26 +1,24 @@
-//! Checks the GPUs' NVLinks, their registration with the NVLink fabric, and hardware throttling.
+//! Checks the GPUs' NVLinks, SRAM and throttling.
 
-use super::scan::{MACHINE, Part, Scan, State, span};
+use super::{
+    coverage::Source,
+    gpu_fabric,
+    scan::{MACHINE, Part, Scan, State, span},
+};
 use crate::gpu::GpuLinks;
 
-pub(super) const CHECKS: [&str; 2] = ["nvlink-down", "nvlink-fabric"];
-/// `NVML_GPU_FABRIC_STATE_COMPLETED` in nvml.h.
-const COMPLETED: u8 = 3;
-/// Bit offsets of the fields in the fabric health mask (nvml.h). Each field has two bits, and the
-/// value 1 means true.
-const ROUTE_UNHEALTHY: u32 = 4;
-const DEGRADATIONS: [(u32, &str); 3] = [
-    (0, "has degraded bandwidth"),
-    (2, "is recovering a route"),
-    (6, "is recovering from an access timeout"),
-];
+pub(super) const CHECKS: [&str; 3] = ["nvlink-down", "nvlink-fabric", "gpu-sram"];
+const SRAM: Source = Source { name: "gpu-sram", checks: &["gpu-sram"] };
 
 pub(super) fn check(scan: &mut Scan<'_>, gpus: &[GpuLinks]) {
+    scan.not_present(SRAM, "no GPU reports an SRAM error threshold");
     for gpu in gpus {
         let name = format!("GPU {}", gpu.index);
         let part = (&*gpu.uuid, &*gpu.uuid);
         check_links(scan, gpus, gpu, (part, &name));
-        check_fabric(scan, gpu, gpus.len(), (part, &name));
+        count_link_errors(scan, gpu, part);
+        check_sram(scan, gpu, (part, &name));
+        gpu_fabric::check(scan, gpu, gpus.len(), (part, &name));
         check_slowdown(scan, gpu, (part, &name));
     }
     let total: Option<u32> = gpus.iter().map(|gpu| gpu.nvlinks).sum();
@@ -34,14 +32,24 @@ pub(super) fn check(scan: &mut Scan<'_>, gpus: &[GpuLinks]) {
         let message =
             format!("the GPUs have {total} active NVLinks, but {wanted} are expected, {source}");
         scan.note("nvlink-down", MACHINE, state, message);
+    } else if total == 0
+        && !is_explained
+        && gpus.iter().filter(|gpu| gpu.has_fixed_links).count() > 1
+        && scan.absent() == State::Bad
+    {
+        // A hypervisor or a driver option can disable all links on purpose.
+        scan.note("nvlink-down", MACHINE, State::Warning, "no GPU has an active NVLink".to_owned());
     }
 }
 
-/// Returns the number of NVLinks that most other GPUs have, if `gpu` has fewer.
+/// Returns the number of NVLinks that comparable GPUs have, if `gpu` has fewer.
 fn links_of_peers(gpus: &[GpuLinks], gpu: &GpuLinks) -> Option<u32> {
     let peers = gpus.iter().filter(|one| one.model == gpu.model).filter_map(|one| one.nvlinks);
     let (own, peers): (u32, Vec<u32>) = (gpu.nvlinks?, peers.collect());
     let most = *peers.iter().max()?;
+    if own == 0 && gpus.iter().any(|one| one.model == gpu.model && one.has_fixed_links) {
+        return (most > 0).then_some(most);
+    }
     let full = peers.iter().filter(|links| **links == most).count();
     // PCIe GPUs are joined in pairs by optional NVLink bridges, so some may have no NVLinks by
     // design.
@@ -94,51 +102,47 @@ fn check_links(
     );
 }
 
-fn check_fabric(scan: &mut Scan<'_>, gpu: &GpuLinks, gpus: usize, (part, name): (Part<'_>, &str)) {
-    let key = format!("{} fabric", gpu.uuid);
-    let Some(fabric) = gpu.fabric else {
-        if scan.memory.best.contains_key(&key) {
-            scan.note(
-                "nvlink-fabric",
-                part,
-                State::Unknown,
-                format!("cannot read the fabric state of {name}"),
-            );
+fn count_link_errors(scan: &mut Scan<'_>, gpu: &GpuLinks, part: Part<'_>) {
+    for (check, name, sum) in [
+        ("nvlink-errors", "NVLink errors", gpu.link_errors),
+        ("nvlink-recoveries", "NVLink recoveries", gpu.link_recoveries),
+    ] {
+        // A link that returns brings its old errors into the sum.
+        let key = format!("{} {name}", part.0);
+        if scan.memory.best.insert(key.clone(), sum.terms) != Some(sum.terms) {
+            scan.memory.tallies.entry(key).or_default().restart();
         }
-        return;
-    };
-    let is_set = |shift: u32| (fabric.health_mask >> shift) & 3 == 1;
-    let problem = match (fabric.state, fabric.status) {
-        (COMPLETED, 0) => is_set(ROUTE_UNHEALTHY)
-            .then(|| "has an unhealthy route in the NVLink fabric".to_owned()),
-        (COMPLETED, status) => {
-            Some(format!("failed to join the NVLink fabric (NVML error {status})"))
+        scan.count(check, part, name, sum.total);
+    }
+}
+
+fn check_sram(scan: &mut Scan<'_>, gpu: &GpuLinks, (part, name): (Part<'_>, &str)) {
+    let Some(answer) = &gpu.exceeds_sram_threshold else { return };
+    scan.watched(SRAM);
+    match answer {
+        Ok(false) => {}
+        Ok(true) => {
+            let message =
+                format!("{name} has exceeded its threshold for uncorrectable SRAM errors");
+            scan.note("gpu-sram", part, State::Bad, message);
         }
-        _ => Some("has not joined the NVLink fabric; check the fabric manager".to_owned()),
-    };
-    let has_joined = scan.memory.best(&key, problem.is_none().into()) > 0;
-    let state = match problem {
-        None => State::Good,
-        Some(_) if has_joined => State::Bad,
-        // A single GPU, as in a GH200, may have no fabric manager and needs none.
-        Some(_) if gpus == 1 => State::Unknown,
-        Some(_) => scan.absent(),
-    };
-    let what = problem.unwrap_or_else(|| "has joined the NVLink fabric".to_owned());
-    scan.note("nvlink-fabric", part, state, format!("{name} {what}"));
-    if let Some((_, what)) = DEGRADATIONS.into_iter().find(|(shift, _)| is_set(*shift)) {
-        scan.note(
-            "nvlink-degraded",
-            part,
-            State::Bad,
-            format!("the NVLink fabric of {name} {what}"),
-        );
+        Err(why) => {
+            let message = format!("cannot read the SRAM error status: {why}");
+            scan.unreadable(SRAM, &message);
+            if scan.memory.open.get("gpu-sram").is_some_and(|open| open.contains_key(part.0)) {
+                scan.note("gpu-sram", part, State::Unknown, message);
+            }
+        }
     }
 }
 
 fn check_slowdown(scan: &mut Scan<'_>, gpu: &GpuLinks, (part, name): (Part<'_>, &str)) {
     /// The throttling time, in seconds, that is counted for each scan that finds the GPU throttled.
     const SECONDS: u64 = super::inspector::SLOW_SCAN_MS / 1_000;
+    if scan.is_once && gpu.is_slowed {
+        let message = format!("{name} is throttled by heat or by its hardware");
+        return scan.note("gpu-slowdown", part, State::Bad, message);
+    }
     let (rule, now_ms) = (scan.rule("gpu-slowdown"), scan.now_ms);
     let tally = scan.memory.tallies.entry(format!("{} slowdown", gpu.uuid)).or_default();
     tally.add(if gpu.is_slowed { SECONDS } else { 0 }, now_ms);
@@ -146,7 +150,9 @@ fn check_slowdown(scan: &mut Scan<'_>, gpu: &GpuLinks, (part, name): (Part<'_>, 
     let seconds = tally.within(rule.window_ms, now_ms);
     if rule.limit.is_some_and(|limit| seconds > limit.into()) {
         let (time, window) = (span(seconds * 1_000), span(rule.window_ms));
-        let message = format!("{name} was hardware-throttled for {time} of the last {window}");
+        let message = format!(
+            "{name} was throttled by heat or by its hardware for {time} of the last {window}"
+        );
         scan.note("gpu-slowdown", part, State::Bad, message);
     }
 }

@@ -12,12 +12,13 @@ use navarch_proto::api::{GetMachineChecksResponse, HealthCheckResult};
 use prost::Message as _;
 
 use super::{
+    auxiliary_cards,
     cards::{self, Card},
     files::Files,
     gpus, log_messages,
     memory::Memory,
     mounts::{self, Mount},
-    nvme, pci, port_counters, port_moves, ports, ram, results,
+    nvme, pci, port_addresses, port_counters, port_moves, ports, ram, results,
     scan::{Finding, Scan},
     versions::{self, Facts},
 };
@@ -182,7 +183,7 @@ impl Inspector {
                 Ok(found) => {
                     *cards = found;
                     if round.gpus.is_some() && !cards.is_empty() {
-                        cards::note_default_routes(&mut scan, sys, cards);
+                        auxiliary_cards::classify(&mut scan, sys, cards);
                     }
                     port_moves::follow(&mut scan, sys, cards);
                     ports::check(&mut scan, sys, cards, round.waits);
@@ -208,6 +209,7 @@ impl Inspector {
         }
         let links = links.as_deref().unwrap_or_default();
         if let Some(sys) = sys {
+            port_addresses::check(&mut scan, sys, cards);
             port_counters::check(&mut scan, sys, cards);
             pci::check(&mut scan, sys, &mut self.pci, (cards, links));
             // A one-time inspection also reports memory errors since boot, because it may have no

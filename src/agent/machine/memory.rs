@@ -23,8 +23,12 @@ pub(super) struct Memory {
     pub(super) attachments: BTreeMap<String, Attachment>,
     /// The MTU and the number of queues of each RoCE port's interface.
     pub(super) interface_settings: BTreeMap<String, (u64, usize)>,
-    /// The network cards that have carried the default route at any time since boot.
+    /// The network cards under the last preferred default route.
     pub(super) default_routes: BTreeSet<String>,
+    /// The PCI slots of the cards that manage NVSwitches.
+    pub(super) switch_managers: BTreeSet<String>,
+    /// The first routable GID that each RoCE port had.
+    pub(super) gids: BTreeMap<String, Gid>,
     /// The names of the local NVMe drives that have worked, by PCI address.
     pub(super) drives: BTreeMap<String, String>,
     /// The highest value seen for each measurement, such as a link's width.
@@ -68,6 +72,13 @@ pub(super) struct Attachment {
 pub(super) struct Interface {
     pub(super) name: String,
     pub(super) index: Option<u64>,
+}
+
+/// An entry in the GID table of a RoCE port.
+#[derive(Clone, Copy, Debug, PartialEq, Serialize, Deserialize)]
+pub(super) struct Gid {
+    pub(super) index: u32,
+    pub(super) is_ipv4: bool,
 }
 
 /// The stages of lending a port. Only in `OnHost` does an outage count against the port.

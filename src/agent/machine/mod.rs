@@ -7,11 +7,13 @@
 //! | `inspector` | Runs the scans, and persists their state |
 //! | `scan`, `files` | A scan's inputs and observations, and file reads with a timeout |
 //! | `memory`, `tally` | State collected since boot, and recent increases of error counters |
-//! | `cards`, `ports`, `port_counters`, `port_flaps`, `port_moves`, `lent_ports` | InfiniBand, RoCE and EFA |
-//! | `gpus`, `pci`, `ram`, `nvme`, `mounts`, `log_messages`, `versions` | The other scans |
+//! | `cards`, `auxiliary_cards`, `ports`, `port_addresses`, `port_counters`, `port_flaps`, `port_moves`, `lent_ports` | InfiniBand, RoCE and EFA |
+//! | `gpus`, `gpu_fabric`, `pci`, `pci_links` | NVLink and PCIe |
+//! | `ram`, `nvme`, `mounts`, `log_messages`, `versions` | The other scans |
 //! | `results` | Turns observations into check results, applying the configured delays |
 //! | `custom`, `escapes` | Runs custom checks, and strips terminal escapes from their output |
 
+mod auxiliary_cards;
 mod cards;
 mod coverage;
 mod custom;
@@ -19,9 +21,12 @@ mod escapes;
 mod files;
 #[cfg(test)]
 mod fuzz_test;
+mod gpu_fabric;
 mod gpus;
 mod inspector;
 mod lent_ports;
+#[cfg(test)]
+mod links_test;
 mod log_messages;
 mod memory;
 mod monitor;
@@ -29,6 +34,8 @@ mod mounts;
 mod nvme;
 mod once;
 mod pci;
+mod pci_links;
+mod port_addresses;
 mod port_counters;
 mod port_flaps;
 mod port_moves;

@@ -1,44 +1,37 @@
-//! Checks the PCIe links and error counters of GPUs and fabric network cards. Other devices are
-//! skipped, because their links may be slow by design. Source: the kernel's
+//! Finds the PCIe links of drives, and those from each GPU and fabric card up to its root port, and
+//! reads the error counters on the way. Other links may be slow by design. Source: the kernel's
 //! `Documentation/ABI/testing/sysfs-bus-pci` and `sysfs-bus-pci-devices-aer`.
 
 use std::{
     collections::BTreeMap,
+    fs,
     path::{Path, PathBuf},
 };
 
 use super::{
-    cards::Card,
-    files::{Reading, Unread},
-    scan::{Part, Scan, State},
+    cards::{Card, is_pci_address},
+    coverage::Source,
+    files::{Files, Unread},
+    pci_links::{self, Kind, Link},
+    scan::Scan,
 };
 use crate::gpu::{GpuLinks, PciAddress};
 
+pub(super) const SOURCE: Source = Source {
+    name: "pcie",
+    checks: &["pcie-width", "pcie-speed", "pcie-fatal", "pcie-bridge-fatal", "pcie-errors"],
+};
 /// The minimum GPU utilization at which link speed is checked, because an idle GPU slows its link.
 const BUSY_PERCENT: u32 = 50;
-const ERRORS: [(&str, &str); 3] = [
-    ("aer_dev_fatal", "pcie-fatal"),
-    ("aer_dev_nonfatal", "pcie-errors"),
-    ("aer_dev_correctable", "pcie-errors"),
-];
 
 /// Whether each PCI device is an NVIDIA GPU, by address.
 #[derive(Default)]
 pub(super) struct Devices(BTreeMap<String, bool>);
 
-/// Parses a link width. Invalid widths, such as the 0 or 63 that virtual machines report, yield
-/// `None`.
-fn width(text: &str) -> Option<u32> {
-    text.parse().ok().filter(|width| [1, 2, 4, 8, 12, 16, 32].contains(width))
-}
-
-/// Parses a link speed such as `8.0 GT/s PCIe` into a whole number of GT/s.
-fn speed(text: &str) -> Option<u32> {
-    text.split_once(" GT/s")?.0.split('.').next()?.parse().ok()
-}
-
+/// Parses a device's list of error counters, or a root port's single number.
 fn error_total(text: &str) -> Option<u64> {
-    text.lines().find_map(|line| line.strip_prefix("TOTAL_ERR_"))?.split(' ').nth(1)?.parse().ok()
+    let total = text.lines().find_map(|line| line.strip_prefix("TOTAL_ERR_")?.split(' ').nth(1));
+    total.unwrap_or(text).parse().ok()
 }
 
 pub(super) fn check(
@@ -51,20 +44,59 @@ pub(super) fn check(
     let addresses = match scan.files.names(&bus) {
         Ok(addresses) => addresses,
         Err(why) => {
-            return scan.note_unknown(
-                &["pcie-width", "pcie-speed"],
-                &format!("cannot list {}: {why}", bus.display()),
-            );
+            let message = format!("cannot list {}: {why}", bus.display());
+            scan.unreadable(SOURCE, &message);
+            return scan.note_unknown(&["pcie-width", "pcie-speed"], &message);
         }
     };
-    let mut links = Vec::new();
-    for address in addresses {
+    let links = addresses.into_iter().filter_map(|one| devices.link(scan, &bus, one, cards, gpus));
+    let mut links: Vec<_> = links.collect();
+    let (mut bridges, mut switches) = (BTreeMap::new(), BTreeMap::new());
+    for link in links.iter().filter(|link| link.kind != Kind::Drive) {
+        count_errors(scan, &link.address, &link.path, "pcie-fatal");
+        let above = bridges_above(scan.files, &link.path);
+        // Each switch appears as a downstream port and then an upstream port. A downstream port or
+        // a root port describes the link below it, which is already listed.
+        for (address, path) in above.iter().skip(1).step_by(2) {
+            let switch = switches.entry(address.clone()).or_insert_with(|| Link {
+                address: address.clone(),
+                path: path.clone(),
+                name: format!("switch {address} above {}", link.name),
+                kind: Kind::Switch,
+                is_in_use: Some(true),
+                is_busy: false,
+            });
+            switch.is_busy |= link.is_busy;
+        }
+        bridges.extend(above);
+    }
+    for (address, path) in &bridges {
+        count_errors(scan, address, path, "pcie-bridge-fatal");
+    }
+    links.extend(switches.into_values());
+    match pci_links::check(scan, &links) {
+        Ok(true) => scan.watched(SOURCE),
+        Ok(false) => scan.not_present(SOURCE, "no GPU, fabric card or drive reports a PCIe link"),
+        Err(why) => scan.unreadable(SOURCE, &why),
+    }
+}
+
+impl Devices {
+    /// Returns the link of a GPU, of a card in use or of a local drive.
+    fn link(
+        &mut self,
+        scan: &mut Scan<'_>,
+        bus: &Path,
+        address: String,
+        cards: &[Card],
+        gpus: &[GpuLinks],
+    ) -> Option<Link> {
         let path = bus.join(&address);
         let is_same = |gpu: &&GpuLinks| {
             gpu.address.parse::<PciAddress>().is_ok_and(|one| Ok(one) == address.parse())
         };
         let gpu = gpus.iter().find(is_same).filter(|_| address.ends_with(".0"));
-        let is_gpu = *devices.0.entry(address.clone()).or_insert_with(|| {
+        let is_gpu = *self.0.entry(address.clone()).or_insert_with(|| {
             scan.files.text(&path.join("vendor")).is_ok_and(|vendor| vendor == "0x10de")
                 && scan.files.text(&path.join("class")).is_ok_and(|class| class.starts_with("0x03"))
         });
@@ -72,107 +104,42 @@ pub(super) fn check(
             let has_worked = |number: &String| scan.memory.ports.contains_key(&card.port(number).0);
             card.address == address && card.ports.iter().any(has_worked)
         };
-        let name = match cards.iter().find(is_used) {
-            Some(card) => format!("card {} ({address})", card.name),
-            None if is_gpu || gpu.is_some() => format!("GPU {address}"),
-            None => continue,
-        };
-        let part = (&*address, &*address);
-        let is_in_use = match gpu {
-            Some(gpu) => gpu.utilization.map(|percent| percent > 0),
-            None => (!is_gpu).then_some(true),
-        };
-        if gpu.is_some_and(|gpu| gpu.utilization >= Some(BUSY_PERCENT)) {
-            check_link(scan, &path, part, &name, Measure::Speed);
-        }
-        for (file, check) in ERRORS {
-            if let Ok(total) = scan.files.parsed(&path.join(file), error_total) {
-                scan.count(check, part, file, total);
+        let (kind, name) = match cards.iter().find(is_used) {
+            Some(card) => (Kind::Card, format!("card {} ({address})", card.name)),
+            None if is_gpu || gpu.is_some() => (Kind::Gpu, format!("GPU {address}")),
+            None => {
+                (Kind::Drive, format!("drive {} ({address})", scan.memory.drives.get(&address)?))
             }
-        }
-        links.push(Link { is_gpu: is_gpu || gpu.is_some(), is_in_use, address, path, name });
-    }
-    for link in &links {
-        let part = (&*link.address, &*link.address);
-        check_link(scan, &link.path, part, &link.name, Measure::Width(link, &links));
+        };
+        let load = if kind == Kind::Gpu { gpu.and_then(|gpu| gpu.utilization) } else { Some(100) };
+        let (is_in_use, is_busy) = (load.map(|percent| percent > 0), load >= Some(BUSY_PERCENT));
+        Some(Link { address, path, name, kind, is_in_use, is_busy })
     }
 }
 
-struct Link {
-    address: String,
-    path: PathBuf,
-    name: String,
-    is_gpu: bool,
-    is_in_use: Option<bool>,
+/// Returns the address and the folder of each bridge above a device, ending with the root port.
+fn bridges_above(files: &mut Files, device: &Path) -> Vec<(String, PathBuf)> {
+    let path = files.access(device, |path| fs::canonicalize(path)).unwrap_or_default();
+    let bridge = |folder: &Path| {
+        let name = folder.file_name()?.to_str().filter(|name| is_pci_address(name))?;
+        Some((name.to_owned(), folder.to_owned()))
+    };
+    path.ancestors().skip(1).map_while(bridge).collect()
 }
 
-impl Link {
-    /// Returns whether most devices of the same kind and usage state have more than `lanes` lanes.
-    /// If so, neither the machine's design nor power saving explains this narrower link.
-    fn is_outlier(&self, scan: &mut Scan<'_>, lanes: u32, all: &[Self]) -> bool {
-        let alike =
-            all.iter().filter(|one| (one.is_gpu, one.is_in_use) == (self.is_gpu, self.is_in_use));
-        let widths =
-            alike.clone().map(|one| scan.files.parsed(&one.path.join("current_link_width"), width));
-        2 * widths.flatten().filter(|width| *width > lanes).count() > alike.count()
+fn count_errors(scan: &mut Scan<'_>, address: &str, device: &Path, fatal_check: &str) {
+    for (file, check) in [
+        ("aer_dev_fatal", fatal_check),
+        // The kernel does not read an endpoint's registers after a fatal error, so only the root
+        // port counts it (`aer_get_device_error_info` in `drivers/pci/pcie/aer.c`).
+        ("aer_rootport_total_err_fatal", fatal_check),
+        ("aer_dev_nonfatal", "pcie-errors"),
+        ("aer_dev_correctable", "pcie-errors"),
+    ] {
+        match scan.files.text(&device.join(file)).map(|text| error_total(&text)) {
+            Ok(Some(total)) => scan.count(check, (address, address), file, total),
+            Ok(None) | Err(Unread::Missing) => {}
+            Err(why) => scan.unreadable(SOURCE, &format!("cannot read {file} of {address}: {why}")),
+        }
     }
-}
-
-#[derive(Clone, Copy)]
-enum Measure<'a> {
-    /// The width of one link, with all of the machine's links for comparison.
-    Width(&'a Link, &'a [Link]),
-    Speed,
-}
-
-fn check_link(scan: &mut Scan<'_>, path: &Path, part: Part<'_>, name: &str, measure: Measure<'_>) {
-    let (check, file, unit, parse): (_, _, _, fn(&str) -> Option<u32>) = match measure {
-        Measure::Width(..) => ("pcie-width", "link_width", "lanes", width),
-        Measure::Speed => ("pcie-speed", "link_speed", "GT/s", speed),
-    };
-    let mut read = |name: String| -> Reading<u32> { scan.files.parsed(&path.join(name), parse) };
-    let (current, own, parent) = (
-        read(format!("current_{file}")),
-        read(format!("max_{file}")),
-        read(format!("../max_{file}")),
-    );
-    let key = format!("{} {file}", part.0);
-    let current = match current {
-        Ok(current) => current,
-        Err(why) if scan.memory.best.contains_key(&key) && why != Unread::Missing => {
-            let message = format!("cannot read the PCIe link of {name}: {why}");
-            return scan.note(check, part, State::Unknown, message);
-        }
-        Err(_) => return,
-    };
-    // The link's maximum is the lower of the device's and the upstream port's. If either is
-    // unknown, assume no maximum, because the slot may be what limits the link.
-    let possible = own.ok().zip(parent.ok()).map_or(0, |(own, parent)| own.min(parent));
-    scan.memory.owed.retain(|name, owed| *name != key || current < *owed);
-    let owed = scan.memory.owed.get(&key).copied().unwrap_or(0);
-    let earlier = scan.memory.best(&key, current).max(owed);
-    let wanted = earlier.max(possible);
-    let message = format!("the PCIe link of {name} has {current} of {wanted} {unit}");
-    let open = scan.memory.open.get(check).and_then(|parts| parts.get(part.0));
-    let is_held = open.is_some_and(|open| open.has_held && open.cleared_ms.is_none());
-    let (state, remark) = match measure {
-        _ if current >= wanted => (State::Good, ""),
-        Measure::Speed => (State::Bad, ""),
-        // An idle GPU may use fewer PCIe lanes without a fault. But if lost lanes already made the
-        // node unschedulable, they still count as a fault once the GPU is idle.
-        Measure::Width(link, all)
-            if current < earlier && (is_held || link.is_in_use == Some(true))
-                || link.is_outlier(scan, current, all) =>
-        {
-            (State::Bad, "")
-        }
-        // An idle GPU may use fewer PCIe lanes. Source: "GPU Link information" in nvidia-smi(1).
-        Measure::Width(Link { is_in_use: Some(false), .. }, _) => {
-            (State::Good, " while the GPU is idle")
-        }
-        // Without further evidence of a fault, missing PCIe lanes are only a warning: some machines
-        // connect fewer lanes by design (aws/aws-parallelcluster-cookbook 2803).
-        Measure::Width(..) => (State::Warning, ""),
-    };
-    scan.note(check, part, state, message + remark);
 }

@@ -4,7 +4,9 @@
 use std::{collections::BTreeSet, path::Path};
 
 use super::{
-    cards::{Card, count_passed_through, is_passed_through},
+    auxiliary_cards::is_auxiliary,
+    cards::{Card, count_passed_through, is_passed_through, slot},
+    coverage::Source,
     files::Files,
     lent_ports,
     memory::KnownPort,
@@ -12,6 +14,7 @@ use super::{
 };
 
 pub(super) const CHECKS: [&str; 3] = ["port-down", "port-missing", "port-rate"];
+pub(super) const SOURCE: Source = Source { name: "fabric-ports", checks: &CHECKS };
 /// How long a RoCE port that has gone down is unknown, which is until the next regular scan. The
 /// kernel closes an interface before moving it, so one reading cannot distinguish a move from a
 /// fault.
@@ -22,6 +25,10 @@ const CONFIRM_MS: u64 = 3_000;
 struct Working {
     /// The rate of each active port in Gbit/s, if known.
     rates: Vec<Option<u32>>,
+    /// The part of `rates` that belongs to auxiliary cards.
+    auxiliary: Vec<Option<u32>>,
+    /// Whether a fabric port has not been active since boot.
+    has_unused: bool,
     /// The number of ports whose state is unknown or whose problem is reported separately.
     others: u32,
     /// The number of ports that have been administratively disabled since an earlier boot.
@@ -36,7 +43,7 @@ fn state(text: &str) -> Option<(bool, String)> {
 }
 
 /// Parses `400 Gb/sec (4X NDR)` and `2.5 Gb/sec (1X SDR)`.
-fn gbps(text: &str) -> Option<u32> {
+pub(super) fn gbps(text: &str) -> Option<u32> {
     text.split_once(" Gb/sec")?.0.split('.').next()?.parse().ok().filter(|gbps| *gbps > 0)
 }
 
@@ -48,8 +55,13 @@ pub(super) fn is_active(files: &mut Files, card: &Card, number: &str) -> bool {
 /// Checks all ports. If `waits` is false, an outage needs no second reading.
 pub(super) fn check(scan: &mut Scan<'_>, sys: &Path, cards: &[Card], waits: bool) {
     let (mut working, mut present) = (Working::default(), BTreeSet::new());
+    scan.not_present(SOURCE, "no InfiniBand, RoCE or EFA card");
     for card in cards {
+        if card.ports.is_empty() {
+            scan.unreadable(SOURCE, &format!("cannot list the ports of card {}", card.name));
+        }
         for number in &card.ports {
+            scan.watched(SOURCE);
             present.insert(card.port(number).0);
             check_port(scan, sys, (card, number), waits, &mut working);
         }
@@ -61,6 +73,7 @@ pub(super) fn check(scan: &mut Scan<'_>, sys: &Path, cards: &[Card], waits: bool
         }
     }
     check_expected(scan, sys, &working);
+    check_without_auxiliary(scan, sys, &working);
 }
 
 fn check_port(
@@ -71,8 +84,8 @@ fn check_port(
     working: &mut Working,
 ) {
     let ((id, name), folder) = (card.port(number), card.path.join("ports").join(number));
-    let (part, is_routed) = ((&*id, &*name), scan.memory.default_routes.contains(&card.address));
-    if is_routed {
+    let (part, is_exempt) = ((&*id, &*name), is_auxiliary(scan, card));
+    if is_exempt {
         scan.memory.ports.remove(&id);
     }
     let (is_up, state) = match scan.files.parsed(&folder.join("state"), state) {
@@ -80,11 +93,16 @@ fn check_port(
         Err(why) => {
             working.others += 1;
             let message = format!("cannot read the state of port {name}: {why}");
+            scan.unreadable(SOURCE, &message);
             return scan.note("port-down", part, State::Unknown, message);
         }
     };
+    if !is_up && is_exempt {
+        let message = format!("port {name} is {state}, but is not part of the fabric");
+        return scan.note("port-down", part, State::Good, message);
+    }
     if !is_up {
-        let (found, detail) = diagnose_outage(scan, sys, (card, number), waits, working);
+        let (found, detail) = diagnose_outage(scan, sys, (card, number), &state, waits, working);
         return scan.note("port-down", part, found, format!("port {name} is {state}{detail}"));
     }
     if scan.memory.ports.get(&id).is_some_and(|one| one.is_up && one.unconfirmed_ms.is_some()) {
@@ -92,7 +110,7 @@ fn check_port(
         scan.note("port-down", part, State::Bad, format!("port {name} was down briefly"));
     }
     scan.memory.turned_off.remove(&id);
-    check_rate(scan, &folder, (part, &state, is_routed), working);
+    check_rate(scan, &folder, (part, &state, is_exempt), working);
 }
 
 /// Returns the check state of a port that is down, and the end of its message.
@@ -100,6 +118,7 @@ fn diagnose_outage(
     scan: &mut Scan<'_>,
     sys: &Path,
     (card, number): (&Card, &str),
+    state: &str,
     waits: bool,
     working: &mut Working,
 ) -> (State, String) {
@@ -112,6 +131,14 @@ fn diagnose_outage(
         let was_set_down = scan.memory.turned_off.contains(&id);
         working.turned_off +=
             u32::from(was_set_down && card.is_turned_off(scan.files, sys, number));
+        working.has_unused = true;
+        // In these states the physical link is up, so the port is cabled to a running peer.
+        if ["INIT", "ARMED"].contains(&state) && scan.absent() == State::Bad {
+            return (
+                State::Warning,
+                ", although its link is up; check the subnet manager".to_owned(),
+            );
+        }
         return (State::Good, ", but is ignored because it is not known to be in use".to_owned());
     };
     working.others += 1;
@@ -127,7 +154,7 @@ fn diagnose_outage(
     }
     if is_turned_off {
         scan.memory.turned_off.insert(id);
-        return (State::TurnedOff, ", because its interface was disabled".to_owned());
+        return (State::Held, ", because its interface was disabled".to_owned());
     }
     if std::mem::take(&mut known.is_up) {
         count_outage(scan, &id);
@@ -148,14 +175,15 @@ fn count_outage(scan: &mut Scan<'_>, id: &str) {
 fn check_rate(
     scan: &mut Scan<'_>,
     folder: &Path,
-    (part, state, is_routed): (Part<'_>, &str, bool),
+    (part, state, is_exempt): (Part<'_>, &str, bool),
     working: &mut Working,
 ) {
     let (id, name) = part;
     let rate = scan.files.parsed(&folder.join("rate"), gbps);
     let shown = rate.as_ref().map(|gbps| format!(" at {gbps} Gbit/s")).unwrap_or_default();
     scan.note("port-down", part, State::Good, format!("port {name} is {state}{shown}"));
-    if is_routed {
+    if is_exempt {
+        working.auxiliary.push(rate.clone().ok());
         return working.rates.push(rate.ok());
     }
     let known = scan.memory.ports.entry(id.to_owned()).or_default();
@@ -180,7 +208,6 @@ fn check_rate(
 
 fn check_missing(scan: &mut Scan<'_>, sys: &Path, cards: &[Card], (id, name): (&str, &str)) {
     let address = address_of(id);
-    let slot = |address: &str| address.split('.').next().map(str::to_owned);
     // Bonding a card's interfaces merges its PCI functions into one device, so a port can disappear
     // without a fault.
     let is_bond = |card: &Card| card.name.contains("bond") && slot(&card.address) == slot(address);
@@ -197,11 +224,43 @@ fn check_missing(scan: &mut Scan<'_>, sys: &Path, cards: &[Card], (id, name): (&
     scan.note("port-missing", (id, name), state, format!("port {name} ({address}) {what}"));
 }
 
-fn check_expected(scan: &mut Scan<'_>, sys: &Path, working: &Working) {
-    let at_least = |gbps: u32| {
-        let fast = working.rates.iter().filter(|rate| rate.is_none_or(|rate| rate >= gbps));
-        u32::try_from(fast.count()).unwrap_or(u32::MAX)
+/// Counts the ports that are not known to be slower than `gbps`.
+fn count_at_least(rates: &[Option<u32>], gbps: u32) -> u32 {
+    let fast = rates.iter().filter(|rate| rate.is_none_or(|rate| rate >= gbps));
+    u32::try_from(fast.count()).unwrap_or(u32::MAX)
+}
+
+/// Reports a machine that reaches its configured number of ports only with auxiliary ones. This
+/// starts no repair, because the number may be meant to include them.
+fn check_without_auxiliary(scan: &mut Scan<'_>, sys: &Path, working: &Working) {
+    let Some((Some(wanted), gbps)) = scan.configured().map(|one| (one.ports, one.gbps)) else {
+        return;
     };
+    let [all, auxiliary] =
+        [&working.rates, &working.auxiliary].map(|rates| count_at_least(rates, gbps.unwrap_or(0)));
+    let active = all - auxiliary;
+    let missing = wanted.saturating_sub(active + working.others);
+    // On a machine with one network, the fabric also carries the default route.
+    if missing == 0 || missing > auxiliary || (missing == wanted && wanted == auxiliary) {
+        return;
+    }
+    let (state, cause) = match explain_shortfall(scan, sys, missing, working.turned_off) {
+        _ if missing == auxiliary && !working.has_unused => (State::Warning, ""),
+        (State::Bad, cause) => (State::Held, cause),
+        other => other,
+    };
+    let rate = gbps.map(|gbps| format!(" at {gbps} Gbit/s")).unwrap_or_default();
+    let message = format!(
+        "{active} fabric ports are active{rate}, but {wanted} are expected, as configured (ports \
+         that carry the default route or manage NVSwitches do not count){cause}"
+    );
+    scan.note("port-down", MACHINE, state, message);
+}
+
+/// Compares all ports with the expected number and rate. Auxiliary ports count here, as they do in
+/// the numbers that other nodes report.
+fn check_expected(scan: &mut Scan<'_>, sys: &Path, working: &Working) {
+    let at_least = |gbps: u32| count_at_least(&working.rates, gbps);
     let fastest = working.rates.iter().flatten().max().copied().unwrap_or(0);
     let best = scan.memory.best("gbps", fastest);
     // Only the fastest ports count toward the expected number of fabric ports. Slower ports serve
@@ -259,7 +318,7 @@ fn explain_shortfall(
     turned_off: u32,
 ) -> (State, &'static str) {
     if missing <= turned_off {
-        return (State::TurnedOff, "; a network interface was administratively disabled");
+        return (State::Held, "; a network interface was administratively disabled");
     }
     let known: Vec<_> = scan.memory.ports.keys().map(|id| address_of(id)).collect();
     if missing - turned_off <= count_passed_through(scan.files, sys, "infiniband", &known) {

@@ -104,10 +104,10 @@ fn failed(finding: &Finding, open: &mut Open, rule: Rule) -> HealthCheckResult {
         return result(&finding.check, &finding.component, HealthStatus::Healthy, &finding.message);
     }
     let action =
-        if finding.state == State::TurnedOff { rule.action.min(Action::Hold) } else { rule.action };
+        if finding.state == State::Held { rule.action.min(Action::Hold) } else { rule.action };
     let is_starting = finding.state == State::Starting;
     open.has_held |= action >= Action::Hold && !is_starting;
-    if finding.state == State::TurnedOff {
+    if finding.state == State::Held {
         open.since_ms = None;
     }
     let waits = is_starting || lasted_ms < rule.after_ms + rule.hold_for_ms;

@@ -26,8 +26,8 @@ pub(super) enum State {
     Bad,
     /// The component has not come up yet, and the machine has only just booted.
     Starting,
-    /// An administrator has disabled the component, so no repair would help.
-    TurnedOff,
+    /// The problem at most holds the node, because no repair is known to help.
+    Held,
 }
 
 #[derive(Clone, Debug)]
