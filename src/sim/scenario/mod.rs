@@ -120,7 +120,7 @@ impl Scenario {
         self.training.is_some()
     }
 
-    /// Returns a one-line count of the faults by symptom, if the scenario replays a fault trace.
+    /// Counts the faults by symptom and lists the unknown ones, if the scenario replays a trace.
     #[doc(hidden)]
     pub fn trace_summary(&self) -> Option<String> {
         Some(self.training.as_ref()?.trace.as_ref()?.to_string())

@@ -10,7 +10,7 @@ use std::{
 
 use navarch_fleet::RepairAction;
 use navarch_host::FileLimit;
-use serde::Deserialize;
+use serde::{Deserialize, Deserializer};
 
 use super::training_plan::{FailureKind, Symptom};
 
@@ -23,8 +23,8 @@ const TRANSIENT_MS: u64 = 3_600_000;
 const DOUBLE_BIT_ERROR: Symptom = Symptom::Xid(48);
 const FELL_OFF_THE_BUS: Symptom = Symptom::Xid(79);
 
-/// Maps each fault description in a trace to how the fault appears to the control plane. The
-/// control plane cannot detect faults that are not listed.
+/// Maps each fault description in a trace to how the fault appears to the control plane.
+/// Other faults are replayed as invisible.
 const SYMPTOMS: [(&str, Symptom); 17] = [
     ("GPU DBE(Double Bit ECC) > Threshold", DOUBLE_BIT_ERROR),
     ("GPU Lost", FELL_OFF_THE_BUS),
@@ -45,6 +45,13 @@ const SYMPTOMS: [(&str, Symptom); 17] = [
     ("Server down", Symptom::Silent),
 ];
 
+/// The faults that raise only a warning by default. They start no repair, so they are replayed as
+/// invisible too.
+const WARNINGS: [&str; 4] =
+    ["Speed Critical (Sensor)", "Power Supply Failure detected", "Redundancy Lost", "Rnic Gid Error"];
+/// The maximum number of unknown descriptions that a summary lists.
+const MAX_LISTED: usize = 20;
+
 /// The recorded faults of a fleet.
 #[derive(Debug, Default)]
 pub(crate) struct Trace {
@@ -52,9 +59,9 @@ pub(crate) struct Trace {
     pub(crate) machines: usize,
     /// The outages, earliest first.
     pub(crate) outages: Vec<Outage>,
-    /// The symptom of every fault in the trace, including faults that began while their machine was
+    /// The type of every fault in the trace, including faults that began while their machine was
     /// already down.
-    symptoms: Vec<Symptom>,
+    types: Vec<FaultType>,
     changes: Vec<FaultChange>,
 }
 
@@ -94,6 +101,7 @@ pub(crate) struct Outage {
 #[derive(Deserialize)]
 #[serde(expecting = "an event with node_id, event_time, event_type and fault_type")]
 struct Event {
+    #[serde(deserialize_with = "visible_text")]
     node_id: String,
     event_time: f64,
     event_type: EventType,
@@ -107,14 +115,37 @@ enum EventType {
     FaultEnd,
 }
 
-#[derive(Deserialize, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Debug, Deserialize, PartialEq, Eq, PartialOrd, Ord)]
 #[serde(rename_all = "PascalCase", expecting = "a fault type with Level, Class and Desc")]
 struct FaultType {
-    #[serde(default)]
+    #[serde(default, deserialize_with = "visible_text")]
     level: String,
-    #[serde(default)]
+    #[serde(default, deserialize_with = "visible_text")]
     class: String,
+    #[serde(deserialize_with = "visible_text")]
     desc: String,
+}
+
+/// Reads a text as it looks: each run of Unicode spaces is one space, and characters without width
+/// are dropped. Spreadsheets and web pages add both.
+fn visible_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
+    let mut text = String::deserialize(deserializer)?;
+    text.retain(|one| {
+        !matches!(one, '\u{ad}' | '\u{180e}' | '\u{200b}'..='\u{200f}' | '\u{feff}')
+            && !matches!(one, '\u{202a}'..='\u{202e}' | '\u{2060}'..='\u{2069}')
+    });
+    Ok(text.split_whitespace().collect::<Vec<_>>().join(" "))
+}
+
+/// Compares two texts regardless of letter case and spaces.
+fn is_same(one: &str, other: &str) -> bool {
+    let key = |byte: u8| (byte != b' ').then_some(byte.to_ascii_lowercase());
+    one.bytes().filter_map(key).eq(other.bytes().filter_map(key))
+}
+
+/// Shortens a text of the trace for a message.
+fn excerpt(text: &str) -> String {
+    text.chars().take(100).collect()
 }
 
 impl Trace {
@@ -145,7 +176,7 @@ impl Trace {
         let mut machines = BTreeMap::new();
         let mut open: BTreeMap<_, VecDeque<usize>> = BTreeMap::new();
         let mut faults: Vec<Outage> = Vec::new();
-        let mut changes = Vec::new();
+        let (mut changes, mut types) = (Vec::new(), Vec::new());
         for (seconds, number, event) in timed {
             let next = machines.len();
             let machine = *machines.entry(&event.node_id).or_insert(next);
@@ -155,6 +186,7 @@ impl Trace {
             changes.push(FaultChange { at_ms: seconds * 1_000, machine, description, is_start });
             if is_start {
                 open.push_back(faults.len());
+                types.push(event.fault_type.clone());
                 let symptom = event.fault_type.symptom();
                 faults.push(Outage { machine, from_ms: seconds * 1_000, until_ms: None, symptom });
             } else {
@@ -165,8 +197,7 @@ impl Trace {
         if faults.is_empty() {
             return Err("the trace has no faults; add a fault_start event".to_owned());
         }
-        let symptoms = faults.iter().map(|fault| fault.symptom).collect();
-        Ok(Self { machines: machines.len(), outages: merge(faults), symptoms, changes })
+        Ok(Self { machines: machines.len(), outages: merge(faults), types, changes })
     }
 }
 
@@ -189,17 +220,39 @@ fn merge(faults: Vec<Outage>) -> Vec<Outage> {
 
 impl fmt::Display for Trace {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let count = |is: fn(&Symptom) -> bool| self.symptoms.iter().filter(|one| is(one)).count();
+        let count = |is: fn(&FaultType) -> bool| self.types.iter().filter(|one| is(one)).count();
         write!(
             formatter,
-            "faults in the trace: {} (GPU {}, check {}, unreachable {}, invisible {}); outages: {}",
-            self.symptoms.len(),
-            count(|one| matches!(one, Symptom::Xid(_))),
-            count(|one| *one == Symptom::Check),
-            count(|one| *one == Symptom::Silent),
-            count(|one| *one == Symptom::Invisible),
-            self.outages.len(),
-        )
+            "faults in the trace: {} (GPU {}, check {}, unreachable {}, invisible {}",
+            self.types.len(),
+            count(|one| matches!(one.symptom(), Symptom::Xid(_))),
+            count(|one| one.symptom() == Symptom::Check),
+            count(|one| one.symptom() == Symptom::Silent),
+            count(|one| !one.is_known()),
+        )?;
+        if let warnings @ 1.. = count(FaultType::is_warning) {
+            write!(formatter, ", warning only {warnings}")?;
+        }
+        write!(formatter, "); outages: {}", self.outages.len())?;
+        if let hardware @ 1.. = count(FaultType::is_hardware) {
+            let known = count(|one| one.is_hardware() && one.is_known());
+            write!(formatter, "\nhardware faults with a symptom: {known} of {hardware}")?;
+        }
+        let mut unknown = BTreeMap::<&str, usize>::new();
+        for one in self.types.iter().filter(|one| !one.is_known()) {
+            *unknown.entry(&one.desc).or_default() += 1;
+        }
+        let mut unknown = Vec::from_iter(unknown);
+        unknown.sort_by_key(|(_, count)| std::cmp::Reverse(*count));
+        let mut separator = "\nunknown descriptions, replayed as invisible: ";
+        for (description, count) in unknown.iter().take(MAX_LISTED) {
+            write!(formatter, "{separator}{:?} ({count})", excerpt(description))?;
+            separator = ", ";
+        }
+        match unknown.len().saturating_sub(MAX_LISTED) {
+            0 => Ok(()),
+            more => write!(formatter, " and {more} more"),
+        }
     }
 }
 
@@ -219,20 +272,31 @@ impl Outage {
 
 impl Event {
     fn unmatched(&self, number: usize) -> String {
-        let start = |text: &str| text.chars().take(100).collect::<String>();
         format!(
             "event {number} ends the fault {:?} of node {:?} on day {}, but no such fault \
              has started; add its fault_start before it, or remove the event",
-            start(&self.fault_type.desc),
-            start(&self.node_id),
+            excerpt(&self.fault_type.desc),
+            excerpt(&self.node_id),
             self.event_time
         )
     }
 }
 
 impl FaultType {
+    fn is_hardware(&self) -> bool {
+        is_same(&self.level, "Hardware Failure")
+    }
+
+    fn is_warning(&self) -> bool {
+        WARNINGS.iter().any(|desc| is_same(desc, &self.desc))
+    }
+
+    fn is_known(&self) -> bool {
+        self.symptom() != Symptom::Invisible || self.is_warning()
+    }
+
     fn symptom(&self) -> Symptom {
-        let known = SYMPTOMS.iter().find(|(desc, _)| desc.eq_ignore_ascii_case(&self.desc));
+        let known = SYMPTOMS.iter().find(|(desc, _)| is_same(desc, &self.desc));
         known.map_or(Symptom::Invisible, |(_, symptom)| *symptom)
     }
 }
@@ -279,8 +343,29 @@ mod tests {
         assert_eq!(trace.outages.iter().map(row).collect::<Vec<_>>(), expected);
         assert_eq!(
             trace.to_string(),
-            "faults in the trace: 5 (GPU 1, check 1, unreachable 2, invisible 1); outages: 4"
+            "faults in the trace: 5 (GPU 1, check 1, unreachable 2, invisible 1); outages: 4\n\
+             unknown descriptions, replayed as invisible: \"a loose screw\" (1)"
         );
+    }
+
+    #[test]
+    fn unicode_spaces_change_neither_the_symptom_nor_the_machine_of_a_fault() {
+        for space in ["\u{a0}", "\u{202f}", "\u{3000}", "\t", "  ", " \u{200b}", "\u{feff} "] {
+            let (node, desc) = (format!("a{space}"), format!("{space}GPU{space}Lost"));
+            let text = text(&[(&node, 1.0, "start", &desc), ("a", 2.0, "end", "GPU Lost")]);
+            let trace = Trace::parse(text.as_bytes()).unwrap();
+            assert_eq!((trace.machines, trace.outages[0].symptom), (1, FELL_OFF_THE_BUS));
+        }
+    }
+
+    #[test]
+    fn fault_that_only_warns_has_a_symptom_in_the_summary_but_is_replayed_as_invisible() {
+        let text = text(&[("a", 1.0, "start", "Redundancy Lost"), ("b", 2.0, "start", "Rust")]);
+        let text = text.replace("\"Desc\"", "\"Level\":\"Hardware Failure\",\"Desc\"");
+        let trace = Trace::parse(text.as_bytes()).unwrap();
+        assert_eq!(trace.outages[0].symptom, Symptom::Invisible);
+        let expected = "1, warning only 1); outages: 2\nhardware faults with a symptom: 1 of 2\n";
+        assert!(trace.to_string().contains(expected), "{trace}");
     }
 
     #[test]
