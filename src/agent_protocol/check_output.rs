@@ -42,7 +42,7 @@ pub enum CheckOutput {
 /// largest message size.
 pub fn parse(output: &str) -> CheckOutput {
     let (mut table, mut json) = (Table::default(), None);
-    let lines = output.trim_start_matches('\u{feff}').lines();
+    let lines = output.trim_start_matches('\u{feff}').lines().flat_map(|line| line.split('\r'));
     for piece in lines.flat_map(|line| line.split(MPI_TAG)) {
         if piece.trim() == GAP {
             table.skip_gap();

@@ -332,8 +332,11 @@ fn read_with(
             ConfigError::Read { path, source }
         }
     })?;
-    String::from_utf8(bytes).map_err(|error| ConfigError::NotText {
+    let text = String::from_utf8(bytes).map_err(|error| ConfigError::NotText {
         path: path.to_owned(),
         offset: error.utf8_error().valid_up_to(),
-    })
+    })?;
+    // In a file with other line ends, a CR can be data, as in a script.
+    let has_cr_line_ends = text.trim_end().contains('\r') && !text.trim_end().contains('\n');
+    Ok(if has_cr_line_ends { navarch_host::plain_text(&text) } else { text })
 }

@@ -47,8 +47,12 @@ const SYMPTOMS: [(&str, Symptom); 17] = [
 
 /// The faults that raise only a warning by default. They start no repair, so they are replayed as
 /// invisible too.
-const WARNINGS: [&str; 4] =
-    ["Speed Critical (Sensor)", "Power Supply Failure detected", "Redundancy Lost", "Rnic Gid Error"];
+const WARNINGS: [&str; 4] = [
+    "Speed Critical (Sensor)",
+    "Power Supply Failure detected",
+    "Redundancy Lost",
+    "Rnic Gid Error",
+];
 /// The maximum number of unknown descriptions that a summary lists.
 const MAX_LISTED: usize = 20;
 
