@@ -69,6 +69,13 @@ impl IdentityProviders {
         if !code_challenge.is_empty() {
             form.extend([("code_challenge", code_challenge), ("code_challenge_method", "S256")]);
         }
+        let answer = self.post(provider, metadata, url, &form).await;
+        let grant = answer.and_then(|body| device_grant(provider, &body));
+        if grant.is_ok() || provider.issuer.client_secret_env.is_empty() {
+            return grant;
+        }
+        // A provider that expects only public clients here does not read the `Authorization` header.
+        form.push(("client_id", provider.issuer.audience.as_str()));
         device_grant(provider, &self.post(provider, metadata, url, &form).await?)
     }
 
@@ -139,9 +146,9 @@ impl IdentityProviders {
     }
 }
 
-/// Adds the form and the client's credentials to a request. A code exchange omits `client_id` if
-/// the `Authorization` header contains it (RFC 6749, 4.1.3), because Okta rejects requests that
-/// have both (ueberauth/oauth2 175).
+/// Adds the form and the client's credentials to a request. `client_id` is not added if the
+/// `Authorization` header contains it (RFC 6749, 4.1.3; RFC 8628, 3.1 and 3.4), because Okta rejects
+/// requests that have both (ueberauth/oauth2 175).
 fn as_client(
     mut request: RequestBuilder,
     form: &[(&str, &str)],
@@ -150,7 +157,8 @@ fn as_client(
     takes_basic: bool,
 ) -> RequestBuilder {
     let mut form: Vec<_> = form.iter().copied().filter(|(_, value)| !value.is_empty()).collect();
-    if !(takes_basic && secret.is_some() && form.contains(&("grant_type", "authorization_code"))) {
+    let is_named = (takes_basic && secret.is_some()) || form.contains(&("client_id", id));
+    if !is_named {
         form.push(("client_id", id));
     }
     match secret {
@@ -218,9 +226,9 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn oauth_code_exchange_sends_the_client_id_in_either_the_auth_header_or_the_form_body() {
+    async fn oauth_request_sends_the_client_id_in_either_the_auth_header_or_the_form_body() {
         let http = &provider().http;
-        let form = [("grant_type", "authorization_code")];
+        let form = [("grant_type", "any")];
         for (secret, takes_basic, rest) in [
             (Some("s"), true, ""),
             (Some("s"), false, "&client_id=c&client_secret=s"),
@@ -229,7 +237,7 @@ mod tests {
             let request = as_client(http.post(URL), &form, "c", secret, takes_basic);
             let request = request.build().unwrap();
             let body = String::from_utf8_lossy(request.body().unwrap().as_bytes().unwrap());
-            assert_eq!(body, format!("grant_type=authorization_code{rest}"));
+            assert_eq!(body, format!("grant_type=any{rest}"));
             assert_eq!(request.headers().contains_key("authorization"), rest.is_empty());
         }
     }
