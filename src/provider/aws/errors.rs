@@ -57,6 +57,11 @@ pub(super) fn refused(kind: Kind, reply: &Reply, now_ms: u64) -> ProviderError {
         "RequestLimitExceeded" | "Throttling" | "ThrottlingException" => {
             rate_limited(error_text, reply)
         }
+        // Only spot launches need this role, so the pool may fall back to another market.
+        "AuthFailure.ServiceLinkedRoleCreationNotPermitted" => ProviderError::Invalid(format!(
+            "{code}: the account has no service-linked role for spot instances; run `aws iam \
+             create-service-linked-role --aws-service-name spot.amazonaws.com`"
+        )),
         "AuthFailure"
         | "UnauthorizedOperation"
         | "AccessDenied"
@@ -172,6 +177,12 @@ mod tests {
         };
         let text = refused(Kind::Change, &reply, 0).to_string();
         assert!(text.contains("no 'p5' <here> &own; x") && text.ends_with("us-east-1f"), "{text}");
+    }
+
+    #[test]
+    fn missing_role_for_spot_instances_is_reported_with_the_command_that_creates_it() {
+        let text = error_text(403, "AuthFailure.ServiceLinkedRoleCreationNotPermitted", None);
+        assert!(text.starts_with("invalid request") && text.contains("aws iam create-"), "{text}");
     }
 
     #[test]
