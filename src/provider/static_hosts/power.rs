@@ -37,6 +37,30 @@ struct Systems {
     members: Vec<Link>,
 }
 
+impl Systems {
+    /// Returns the path of the only host.
+    fn host(&self) -> Result<&str, String> {
+        let paths = self.members.iter().map(|one| one.id.as_str());
+        let hosts: Vec<_> = paths.filter(|path| !is_gpu_board(path)).collect();
+        match hosts[..] {
+            [only] => Ok(only),
+            [] => Err("the management controller lists no host; correct bmc_url".to_owned()),
+            _ => Err(format!(
+                "the management controller lists {} systems; add this host's path to bmc_url: {}",
+                hosts.len(),
+                quote(hosts.join(", ").as_bytes())
+            )),
+        }
+    }
+}
+
+/// Returns whether a system is NVIDIA's GPU board, such as `HGX_Baseboard_0`. Only its path can
+/// show that, because the board cannot be read while the host is off. Source:
+/// dsx-ai-factory/infra-controller#5418.
+fn is_gpu_board(path: &str) -> bool {
+    path.contains("/HGX_Baseboard")
+}
+
 #[derive(Deserialize)]
 struct System {
     /// `On`, `Off`, `PoweringOn` or `PoweringOff`. Some controllers omit this field.
@@ -118,24 +142,20 @@ impl ManagementController {
     }
 
     /// Fetches the host's Redfish system resource and its URL. If the controller manages several
-    /// systems, `bmc_url` must name one.
+    /// hosts, `bmc_url` must name one.
     async fn system(&self) -> Result<(Url, System), ProviderError> {
         let named = self.api.url(&[]);
-        let url = if named.path().trim_matches('/').is_empty() {
-            let systems: Systems = self.read(self.at(SYSTEMS)?).await?;
-            match &systems.members[..] {
-                [only] => self.at(&only.id)?,
-                several => {
-                    return Err(ProviderError::Unauthorized(format!(
-                        "the baseboard management controller manages {} machines; specify one of \
-                         them in bmc_url, like {}",
-                        several.len(),
-                        several.first().map_or(SYSTEMS, |one| one.id.as_str())
-                    )));
-                }
+        let url = match named.path().trim_end_matches('/') {
+            "" | "/redfish" | "/redfish/v1" | SYSTEMS => {
+                let systems: Systems = self.read(self.at(SYSTEMS)?).await?;
+                self.at(systems.host().map_err(ProviderError::Unauthorized)?)?
             }
-        } else {
-            named
+            path if is_gpu_board(path) => {
+                return Err(ProviderError::Unauthorized(format!(
+                    "{path} is the GPU board, not the host; remove that path from bmc_url"
+                )));
+            }
+            _ => named.clone(),
         };
         let system = self.read(url.clone()).await?;
         Ok((url, system))

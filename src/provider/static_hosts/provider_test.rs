@@ -170,7 +170,7 @@ async fn launch_that_reserved_two_static_hosts_keeps_the_host_reserved_last() {
 
 const RESET: &str = "/redfish/v1/Systems/1/Actions/ComputerSystem.Reset";
 
-/// A mock Redfish management controller with one system.
+/// A mock Redfish management controller with a GPU board and one host.
 #[derive(Clone, Default)]
 struct Controller(Arc<Mutex<Vec<String>>>);
 
@@ -191,7 +191,10 @@ impl Controller {
             requests.lock().unwrap().push(body["ResetType"].as_str().unwrap().to_owned());
             StatusCode::NO_CONTENT
         };
-        let systems = json!({"Members": [{"@odata.id": "/redfish/v1/Systems/1"}]});
+        let systems = json!({"Members": [
+            {"@odata.id": "/redfish/v1/Systems/HGX_Baseboard_0"},
+            {"@odata.id": "/redfish/v1/Systems/1"},
+        ]});
         let router = Router::new()
             .route("/redfish/v1/Systems", get(async || Json(systems)))
             .route("/redfish/v1/Systems/1", get(system))
