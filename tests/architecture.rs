@@ -67,7 +67,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("health", &["config", "agent-protocol"]),
     ("identity", &["config", "outbound"]),
     ("notify", &["config", "outbound", "scheduler"]),
-    ("provider", &["config", "outbound"]),
+    ("provider", &["config", "outbound", "agent-protocol"]),
     ("agent-protocol", &[]),
     ("rollout", &["config", "provider"]),
     ("scaling", &["config", "outbound", "store"]),

@@ -54,17 +54,11 @@ pools:
     maintenance_windows:                # for rollouts; repairs do not wait
       - {days: [saturday, sunday], start: 22, end: 6, time_zone: America/New_York}
 
-    user_data_text: |
+    join_script_text: |
       #!/bin/sh
-      id=$(cloud-init query instance_id)
-      helper=/run/navarch-repair.socket
-      install -m 600 /dev/stdin /etc/navarch/agent.env <<END
-      NAVARCH_SERVER=${NAVARCH_SERVER}
-      NAVARCH_NODE_ID=$id
-      NAVARCH_AGENT_TOKEN=${NAVARCH_JOIN}
-      NAVARCH_AGENT_OPTIONS=--ca-file /etc/navarch/ca.pem --notices aws --diagnostic reset-gpu=$helper --diagnostic reboot=$helper
-      END
+      set -eu
       cat >/etc/default/slurmd <<END
-      SLURMD_OPTIONS="-Z --instance-id=$id --conf 'Gres=gpu:h100:8 Feature=training State=DRAIN Reason=\"navarch: joining\"'"
+      SLURMD_OPTIONS="-Z --instance-id=$NAVARCH_NODE_ID --conf 'Gres=gpu:h100:8 Feature=training State=DRAIN Reason=\"navarch: joining\"'"
       END
-      systemctl enable --now navarch-repair.socket navarch-agent slurmd
+      systemctl enable slurmd
+      systemctl restart slurmd

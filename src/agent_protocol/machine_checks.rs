@@ -13,6 +13,8 @@ pub const HOLD: &str = "hold";
 /// The names of the driver, kernel and firmware versions that are reported for a machine.
 pub const VERSIONS: [&str; 6] =
     ["driver", "kernel", "bios", "vbios", "card_firmware", "nvme_firmware"];
+/// The custom check with which the default user data reports that a pool's join script failed.
+pub const JOIN_SCRIPT: &str = "join-script";
 /// The maximum number of custom checks of one node.
 pub const MAX_CUSTOM_CHECKS: usize = 32;
 

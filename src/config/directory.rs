@@ -108,11 +108,17 @@ fn list(root: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(paths)
 }
 
-/// Returns the paths of the health policy and user data files that a configuration file refers to.
+/// Returns the paths of the other files that a configuration file refers to.
 fn references(report: &Report, node: &Node) -> Option<Vec<String>> {
     let file = Section::open_free(report, String::new(), 0..0, node)?;
     let policy = file.free_section("server").and_then(|server| server.text("health_policy"));
-    Some(pool::user_data_files(&file).into_iter().map(|(_, name)| name).chain(policy).collect())
+    Some(
+        pool::boot_files::BootFile::all(&file)
+            .into_iter()
+            .map(|one| one.path)
+            .chain(policy)
+            .collect(),
+    )
 }
 
 fn add<'a>(

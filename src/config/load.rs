@@ -17,7 +17,7 @@ use crate::{
         replica::{self, CLUSTER, Cluster, ReplicaConfig},
     },
     instance::INSTANCE_MANAGER,
-    pool::{self, MAX_USER_DATA, spares},
+    pool::{self, MAX_USER_DATA, boot_files::BootFile, spares},
     provider,
     server::{MAX_POLICY, SERVER, Server},
     syntax::{
@@ -68,11 +68,10 @@ pub struct ExtraConfig {
     pub join_key: Option<PathBuf>,
     /// The value of `cluster.auto_rejoin`.
     pub auto_rejoin: bool,
-    /// The contents of the pools' `user_data_file` files, keyed by the path as written. A value is
+    /// The contents of the files that pools refer to, keyed by the path as written. A value is
     /// empty until its file has been read.
     pub files: BTreeMap<String, String>,
-    /// Pairs of pool name and `user_data_file` path.
-    user_data_files: Vec<(String, String)>,
+    boot_files: Vec<BootFile>,
     /// The `server.secrets` allowlist.
     pub secrets: SecretRules,
     /// The keys in the file that configure one replica instead of the fleet.
@@ -109,18 +108,23 @@ pub fn load_text(text: &str, path: &Path) -> Result<(Config, ExtraConfig), Confi
     for (name, text) in &mut extra.files {
         *text = read_file_text(&folder.join(name), MAX_USER_DATA)?;
     }
-    set_user_data(&mut config.fleet, &extra);
+    store_files(&mut config.fleet, &extra, Report::new(&path.display().to_string(), text))?;
     Ok((config, extra))
 }
 
-/// Copies the contents of each pool's `user_data_file` into its spec.
-fn set_user_data(fleet: &mut FleetSpec, extra: &ExtraConfig) {
-    for (pool, name) in &extra.user_data_files {
-        let pool = fleet.pools.iter_mut().find(|one| one.name == *pool);
-        if let (Some(pool), Some(text)) = (pool, extra.files.get(name)) {
-            pool.user_data.clone_from(text);
+/// Copies the contents of the pools' files into their specs.
+fn store_files(
+    fleet: &mut FleetSpec,
+    extra: &ExtraConfig,
+    report: Report,
+) -> Result<(), ConfigError> {
+    for file in &extra.boot_files {
+        if let Err(message) = file.store(&extra.files, &mut fleet.pools) {
+            report.problem("pools", 0..0, message);
         }
     }
+    report.finish()?;
+    Ok(())
 }
 
 /// Reads a health policy file without validating its contents.
@@ -165,7 +169,7 @@ pub fn parse_fleet(yaml: &str, policy_yaml: &str) -> Result<FleetSpec, ConfigErr
     parse_fleet_with(yaml, policy_yaml, &BTreeMap::new())
 }
 
-/// Like `parse_fleet`, but also takes the contents of the pools' user data files.
+/// Like `parse_fleet`, but also takes the contents of the files that pools refer to.
 pub fn parse_fleet_with(
     yaml: &str,
     policy_yaml: &str,
@@ -173,15 +177,8 @@ pub fn parse_fleet_with(
 ) -> Result<FleetSpec, ConfigError> {
     const NAME: &str = "configuration";
     let (mut config, mut extra) = parse_whole(yaml, NAME)?;
-    if let Some(absent) = extra.files.keys().find(|name| !files.contains_key(*name)) {
-        let report = Report::new(NAME, yaml);
-        let message =
-            format!("the content of {absent} is missing from the request; send it in `files`");
-        report.problem("pools", 0..0, message);
-        report.finish()?;
-    }
     extra.files.clone_from(files);
-    set_user_data(&mut config.fleet, &extra);
+    store_files(&mut config.fleet, &extra, Report::new(NAME, yaml))?;
     if let Some(path) = config.health_policy.filter(|_| policy_yaml.is_empty()) {
         let report = Report::new(NAME, yaml);
         let message = format!(
@@ -244,12 +241,12 @@ fn read_section(file: &Section<'_>, folder: &Path) -> Parts {
         access: values.access,
         join_key: join_key.map(|name| folder.join(name)),
         auto_rejoin,
-        user_data_files: pool::user_data_files(file),
+        boot_files: BootFile::all(file),
         files: BTreeMap::new(),
         secrets: values.secrets,
         replica_keys: replica_keys(file, server.as_ref()),
     };
-    let names = extra.user_data_files.iter().map(|(_, name)| (name.clone(), String::new()));
+    let names = extra.boot_files.iter().map(|file| (file.path.clone(), String::new()));
     extra.files = names.collect();
     let providers = provider::read(file);
     let pools = pool::read(file, &providers);
@@ -304,8 +301,12 @@ pub(crate) fn check_length(report: &Report, text: &str) -> Option<()> {
 }
 
 pub(crate) fn read_file_text(path: &Path, limit: u64) -> Result<String, ConfigError> {
-    let text = read_text(path, limit)?;
-    Ok(text.strip_prefix('\u{feff}').map(ToOwned::to_owned).unwrap_or(text).replace("\r\n", "\n"))
+    read_text(path, limit).map(|text| normalized(&text))
+}
+
+/// Removes the byte order mark and the carriage returns that editors on Windows add.
+pub(crate) fn normalized(text: &str) -> String {
+    text.strip_prefix('\u{feff}').unwrap_or(text).replace("\r\n", "\n")
 }
 
 /// Reads a configuration file without validating its contents.

@@ -8,7 +8,7 @@ use navarch_proto::fleet::FleetSpec;
 use crate::{
     file::FILE,
     load,
-    pool::{self, MAX_USER_DATA, spares},
+    pool::{self, MAX_USER_DATA, boot_files::BootFile, spares},
     provider::Providers,
     syntax::{document, error::ConfigError, problem::Report, section::Section},
 };
@@ -16,7 +16,7 @@ use crate::{
 /// The information that `apply --pool` needs about a configuration file.
 #[derive(Debug, Default)]
 pub struct PartialFile {
-    /// The contents of the user data files, by the path as written.
+    /// The contents of the pools' files, by the path as written.
     pub files: BTreeMap<String, String>,
     /// The blocks and pools of the file that are not applied.
     pub ignored: Vec<String>,
@@ -36,7 +36,7 @@ fn with_file<T: Default>(
     Ok((value, report.finish()?))
 }
 
-/// Reads the user data files of the pools listed in `names`. Only the control plane can validate
+/// Reads the files of the pools listed in `names`. Only the control plane can validate
 /// these pools, because `text` does not have to define their providers.
 pub fn load_pools(text: &str, path: &Path, names: &[String]) -> Result<PartialFile, ConfigError> {
     let ((referenced, ignored), _) = with_file(text, &path.display().to_string(), |file| {
@@ -51,10 +51,12 @@ pub fn load_pools(text: &str, path: &Path, names: &[String]) -> Result<PartialFi
                     .map(|one| pools.key(&one.key)),
             );
         }
-        (pool::user_data_files(file), ignored)
+        (BootFile::all(file), ignored)
     })?;
     let mut files = BTreeMap::new();
-    for (_, name) in referenced.into_iter().filter(|(pool, _)| names.contains(pool)) {
+    for BootFile { path: name, .. } in
+        referenced.into_iter().filter(|one| names.contains(&one.pool))
+    {
         let text = load::read_file_text(&path.with_file_name(&name), MAX_USER_DATA)?;
         files.insert(name, text);
     }
@@ -77,14 +79,9 @@ pub fn with_pools(
         for name in names.iter().filter(|name| !read.iter().any(|pool| pool.name == **name)) {
             file.problem("pools", format!("there is no pool `{name}`; add it, or correct --pool"));
         }
-        for (pool, path) in pool::user_data_files(file) {
-            let Some(pool) = read.iter_mut().find(|one| one.name == pool) else { continue };
-            match files.get(&path) {
-                Some(text) => pool.user_data.clone_from(text),
-                None => file.problem(
-                    "pools",
-                    format!("the request lacks the content of {path}; send it in `files`"),
-                ),
+        for referenced in BootFile::all(file) {
+            if let Err(message) = referenced.store(files, &mut read) {
+                file.problem("pools", message);
             }
         }
         base.pools.retain(|pool| !names.contains(&pool.name));

@@ -1,6 +1,7 @@
 #!/bin/sh
 # Installs and starts the agent. Unless the image has the binary, it comes from a package or from a replica.
 # With the argument `upgrade`, installs the binary again, and restarts the agent if it runs another one.
+# With the argument `join`, runs the pool's join script once the agent has started.
 set -eu
 . /etc/navarch/agent.env
 program=/usr/bin/navarch
@@ -38,3 +39,4 @@ systemctl enable --now navarch-repair.socket
 systemctl enable navarch-agent
 # An agent that is already running must reload its identity.
 systemctl restart navarch-agent
+[ "${1-}" != join ] || exec /etc/navarch/join run

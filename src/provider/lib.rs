@@ -10,6 +10,7 @@
 //! | [`MachineLocation`] (`location.rs`), `location_queries` | A machine's switches and NVLink domain, and when they are queried |
 //! | [`labels`] | The tags on every machine |
 //! | [`catalogue`] | Abstract instance types and their names on each cloud |
+//! | `architecture.rs` | The CPU architectures of instance types and of agent builds |
 //! | [`selection`] | The order in which a pool's providers are tried |
 //! | `launch` | The zones, reservations and contents of a pool's launch requests |
 //! | `drift` | Finds machines that no longer match their pool's configuration |
@@ -43,6 +44,7 @@ pub mod launch;
 pub mod registry;
 pub mod selection;
 
+mod architecture;
 mod aws;
 mod call_counts;
 mod call_kind;

@@ -1,9 +1,10 @@
-//! Builds the user data for a new machine: a cloud-config or script that starts the agent, or the
-//! pool's custom text.
+//! Builds the user data for a new machine: a cloud-config or script that starts the agent and then
+//! runs the pool's join script, or the pool's custom text.
 
 use std::{borrow::Cow, fmt::Write as _, sync::Arc};
 
-use navarch_config::ProviderType;
+use navarch_agent_protocol::machine_checks::JOIN_SCRIPT;
+use navarch_config::{ProviderType, quoted};
 use navarch_proto::fleet::{PoolSpec, ProviderSpec};
 use serde_json::json;
 
@@ -38,6 +39,8 @@ const SHIPPED: [(&str, &str, &str); 4] = [
 const HELPER_ACTIONS: [&str; 3] = ["reset-gpu", "reboot", "upgrade-agent"];
 const INSTALL: &str = include_str!("install_agent.sh");
 pub(super) const INSTALL_PATH: &str = "/etc/navarch/install-agent";
+const JOIN: &str = include_str!("join.sh");
+const JOIN_PATH: &str = "/etc/navarch/join";
 
 /// The information that a new machine needs to connect to the group.
 #[derive(Clone)]
@@ -95,33 +98,39 @@ pub fn compose(
     // On EC2, the agent reads its node ID from the metadata service. Elsewhere, the node ID is the
     // machine's name, which is the instance ID.
     let node_id = if kind == Some(ProviderType::Aws) { "auto" } else { instance_id };
-    match Delivery::of(pool, provider) {
-        Delivery::None => String::new(),
-        Delivery::Custom => {
-            let values = [
-                ("${NAVARCH_SERVER}", servers.join(",")),
-                ("${NAVARCH_NODE_ID}", node_id.to_owned()),
-                ("${NAVARCH_POOL}", pool.name.clone()),
-                ("${NAVARCH_PROVIDER}", provider.name.clone()),
-            ];
-            let text = pool.user_data.clone();
-            values
-                .into_iter()
-                .fold(text, |text, (placeholder, value)| text.replace(placeholder, &value))
+    let variables = [
+        ("NAVARCH_SERVER", servers.join(",")),
+        ("NAVARCH_NODE_ID", node_id.to_owned()),
+        ("NAVARCH_POOL", pool.name.clone()),
+        ("NAVARCH_PROVIDER", provider.name.clone()),
+    ];
+    match (Delivery::of(pool, provider), kind) {
+        (Delivery::None, _) => String::new(),
+        (Delivery::Custom, _) => {
+            variables.iter().fold(pool.user_data.clone(), |text, (name, value)| {
+                text.replace(&format!("${{{name}}}"), value)
+            })
         }
-        Delivery::Agent => {
-            let notices = match kind {
+        (Delivery::Agent, Some(ProviderType::Docker | ProviderType::Kubernetes)) => {
+            container::agent(&servers, node_id, &group.ca)
+        }
+        (Delivery::Agent, _) => {
+            let mut options = String::from(match kind {
                 Some(ProviderType::Aws) => " --notices aws",
                 Some(ProviderType::Gcp) => " --notices gcp",
                 _ => "",
-            };
-            let files = files(&servers, node_id, notices, &pool.agent_package, &group.ca);
+            });
+            let (mut command, mut join) = (vec![INSTALL_PATH], Vec::new());
+            if !pool.join_script.is_empty() {
+                let _ = write!(options, " --check {JOIN_SCRIPT}={JOIN_PATH}");
+                command.push("join");
+                join = join_files(&pool.join_script, &variables);
+            }
+            let mut files = files(&servers, node_id, &options, &pool.agent_package, &group.ca);
+            files.extend(join);
             match kind {
-                Some(ProviderType::Docker | ProviderType::Kubernetes) => {
-                    container::agent(&servers, node_id, &group.ca)
-                }
-                Some(ProviderType::Static) => static_hosts::agent_script(&files),
-                _ => cloud_config(&files),
+                Some(ProviderType::Static) => static_hosts::agent_script(&files, &command),
+                _ => cloud_config(&files, &command),
             }
         }
     }
@@ -134,7 +143,7 @@ pub(super) type File<'a> = (&'static str, &'static str, Cow<'a, str>);
 fn files<'a>(
     servers: &[String],
     node_id: &str,
-    notices: &str,
+    options: &str,
     package: &str,
     ca: &'a str,
 ) -> Vec<File<'a>> {
@@ -147,7 +156,7 @@ fn files<'a>(
         ("NAVARCH_SERVER", servers.join(",").as_str()),
         ("NAVARCH_NODE_ID", node_id),
         ("NAVARCH_AGENT_TOKEN", PLACEHOLDER),
-        ("NAVARCH_AGENT_OPTIONS", format!("{notices}{ca_option}{helper}").trim()),
+        ("NAVARCH_AGENT_OPTIONS", format!("{options}{ca_option}{helper}").trim()),
         ("NAVARCH_AGENT_PACKAGE", package),
     ] {
         let _ = writeln!(environment, "{name}=\"{value}\"");
@@ -161,6 +170,20 @@ fn files<'a>(
     files
 }
 
+/// Returns a join script, its environment, and the program that runs it. Only root may read the
+/// script, because it may contain secrets.
+fn join_files<'a>(script: &'a str, variables: &[(&str, String)]) -> Vec<File<'a>> {
+    let mut environment = String::new();
+    for (name, value) in variables {
+        let _ = writeln!(environment, "{name}={}", quoted(value));
+    }
+    vec![
+        ("/etc/navarch/join-script", "0700", script.into()),
+        ("/etc/navarch/join.env", "0600", environment.into()),
+        (JOIN_PATH, "0755", without_comments(JOIN).into()),
+    ]
+}
+
 /// Removes comment lines and empty lines, because clouds limit the size of user data.
 fn without_comments(text: &str) -> String {
     let is_used = |line: &&str| {
@@ -171,10 +194,10 @@ fn without_comments(text: &str) -> String {
 
 /// Renders the files as a cloud-config. It is written as JSON, which is valid YAML and escapes
 /// user-provided names safely.
-fn cloud_config(files: &[File<'_>]) -> String {
+fn cloud_config(files: &[File<'_>], command: &[&str]) -> String {
     let file = |(path, mode, content): &File<'_>| json!({ "path": path, "permissions": mode, "content": content });
     let files: Vec<_> = files.iter().map(file).collect();
-    let config = json!({ "write_files": files, "runcmd": [[INSTALL_PATH]] });
+    let config = json!({ "write_files": files, "runcmd": [command] });
     format!("#cloud-config\n{config:#}\n")
 }
 

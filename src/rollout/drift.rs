@@ -100,6 +100,7 @@ fn digest(spec: &FleetSpec, pool: &PoolSpec) -> Vec<u8> {
         boot_disk: pool.boot_disk.clone(),
         launch_options: pool.launch_options.clone(),
         user_data: pool.user_data.clone(),
+        join_script: pool.join_script.clone(),
         agent_package: pool.agent_package.clone(),
         bootstrap: pool.bootstrap.clone(),
         drift: pool.drift.clone(),

@@ -33,8 +33,6 @@ pub enum LaunchHold {
         /// Whether the pool's cost includes machines at the on-demand price, as an upper bound.
         is_upper_bound: bool,
     },
-    /// New machines need a join credential, but the leader has no shared join key.
-    NoJoinKey,
     /// The pool or a provider is configured incorrectly. Contains the error message.
     Misconfigured(String),
     /// A provider cannot be used because of a capacity reservation, or because of the pool's mode
@@ -135,11 +133,6 @@ impl fmt::Display for LaunchHold {
             Self::CostBudgetSpent { pool, dollars, is_upper_bound } => {
                 out.write_str(&cost_budget_spent(pool, *dollars, *is_upper_bound))
             }
-            Self::NoJoinKey => out.write_str(
-                "new machines need a join credential, but the leader has no cluster.join_key; \
-                 create the file with `navarch tls init` and use the same file on all replicas (or \
-                 set user_data: none, and let the image start the agent)",
-            ),
             Self::Misconfigured(text) | Self::Excluded(text) | Self::LaunchBackoff(text) => {
                 out.write_str(text)
             }

@@ -32,7 +32,6 @@ fn only_launches_blocked_by_the_cost_budget_get_the_metric_label_budget() {
         LaunchHold::BreakerOpen,
         LaunchHold::AtMaxNodes,
         LaunchHold::RelaunchLimit { pool: name() },
-        LaunchHold::NoJoinKey,
         LaunchHold::Misconfigured(name()),
         LaunchHold::NoLocation(Vec::new()),
         backoff(None),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use navarch_cluster::Replica;
 use navarch_config::ReplicaConfig;
-use navarch_controllers::AgentDelivery;
+use navarch_controllers::{AgentDelivery, SshAccess};
 use navarch_host::FileLimit;
 use navarch_provider::{join_key::JoinKey, user_data::GroupAddress};
 use x509_parser::pem::Pem;
@@ -22,7 +22,12 @@ pub(super) fn delivery(options: &Options, replica: &Replica) -> AgentDelivery {
     let ca = private_ca(&options.config.replica).unwrap_or_default();
     let group = GroupAddress { servers: Arc::new(servers), ca: ca.into() };
     let key_is_local = options.plugins.extra.join_key.is_none();
-    AgentDelivery { group: Some(group), join_key: join_key(options), key_is_local }
+    AgentDelivery {
+        group: Some(group),
+        join_key: join_key(options),
+        key_is_local,
+        set_up_fault: Some(SshAccess::system_fault),
+    }
 }
 
 /// Returns the key from which join credentials are derived. A single-replica group generates a

@@ -222,7 +222,7 @@ class Testbed:
         self.schedulers.append(scheduler)
         pool = documented_pool(scheduler.page, scheduler.begin())
         # The fake cloud runs no user data: `Machines` boots the machines.
-        (self.programs.folder / pool["user_data_file"]).write_text("#!/bin/sh\n")
+        del pool["join_script_file"]
         # The tests end their jobs themselves, also one whose GPU has failed.
         pool["workload"]["fatal_deadline"] = "off"
         return pool | {"scale_up_cooldown": "1s", "scale_down_cooldown": "1s"}

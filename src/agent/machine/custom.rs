@@ -3,6 +3,7 @@
 
 use std::time::Duration;
 
+use navarch_agent_protocol::machine_checks::JOIN_SCRIPT;
 use navarch_host::Clock;
 use navarch_proto::api::{GetMachineChecksResponse, MachineCheckSettings};
 
@@ -13,13 +14,17 @@ use super::{
 use crate::{Diagnostic, command_history::Outcome};
 
 const INTERVAL: Duration = Duration::from_secs(300);
+/// The default interval of [`JOIN_SCRIPT`], which only reads a file.
+const JOIN_SCRIPT_INTERVAL_MS: u64 = 15_000;
 const TIMEOUT: Duration = Duration::from_secs(30);
 /// The maximum delay before a check runs again to confirm its first failure.
 pub(super) const CONFIRM_AFTER: Duration = Duration::from_secs(30);
 const MAX_MESSAGE_BYTES: usize = 256;
 
 pub(super) fn settings(all: &GetMachineChecksResponse, name: &str) -> MachineCheckSettings {
-    all.checks.as_ref().and_then(|all| all.checks.get(name)).cloned().unwrap_or_default()
+    let set = all.checks.as_ref().and_then(|all| all.checks.get(name)).cloned().unwrap_or_default();
+    let default = (name == JOIN_SCRIPT).then_some(JOIN_SCRIPT_INTERVAL_MS);
+    MachineCheckSettings { interval_ms: set.interval_ms.or(default), ..set }
 }
 
 pub(super) fn interval(settings: &MachineCheckSettings) -> Duration {

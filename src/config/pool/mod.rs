@@ -1,6 +1,7 @@
 //! The `pools` and `defaults` blocks.
 
 pub(crate) mod autoscaling;
+pub(crate) mod boot_files;
 mod bootstrap;
 mod cloud_needs;
 pub(crate) mod external;
@@ -126,6 +127,11 @@ keys! {
         /// The user data itself, instead of `user_data_file`.
         user_data_text: file_text(MAX_USER_DATA, &["user_data", "user_data_file"]).summarized()
             => user_data;
+        /// The path of a script that the default user data runs after it has started the agent.
+        join_script_file: Key::<String>::new("text")
+            .diff(|text, path, leaves| leaves.put_size(path, text)) => join_script;
+        /// The join script itself, instead of `join_script_file`.
+        join_script_text: text().parsed(boot_files::read_join_script).summarized() => join_script;
         /// The URL that machines install the agent from. Default: a replica's binary.
         agent_package: text().valid(check_url) => agent_package;
         /// The pool's scheduler. Default: `server.notifier`.
@@ -183,22 +189,6 @@ pub(crate) fn read(file: &Section<'_>, providers: &Providers) -> Vec<PoolSpec> {
     pools
 }
 
-/// Returns the pool name and path of each `user_data_file` setting.
-pub(crate) fn user_data_files(file: &Section<'_>) -> Vec<(String, String)> {
-    let Some(block) = file.free_section("pools") else { return Vec::new() };
-    let named = block.entries().filter_map(|entry| {
-        let section = Section::open_free(
-            block.report,
-            block.key(&entry.key),
-            entry.key_span.clone(),
-            &entry.node,
-        )?;
-        let name = section.text("user_data_file").filter(|name| !name.is_empty())?;
-        Some((entry.key.clone(), name))
-    });
-    named.collect()
-}
-
 fn read_one(section: &Section<'_>, name: &str, known: &Providers, defaults: &Defaults) -> PoolSpec {
     let inherited = PoolSpec {
         name: name.to_owned(),
@@ -231,6 +221,7 @@ fn read_one(section: &Section<'_>, name: &str, known: &Providers, defaults: &Def
     } else if min == 0 {
         warn_if_stuck_at_zero(section, pool.autoscaling.as_ref(), pool.metrics.as_ref());
     }
+    boot_files::check(section, &pool);
     bootstrap::check(section, &mut pool.bootstrap);
     pool.single_zone = launch_options::single_zone(section, &pool, &known.specs);
     cloud_needs::check(section, &pool, &known.specs);

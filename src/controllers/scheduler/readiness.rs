@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use navarch_agent_protocol::machine_checks::JOIN_SCRIPT;
 use navarch_fleet::{
     Cause, ConditionSource, Feature, FleetState, INSTANCE_LABEL, LogTime, Node, Step,
 };
@@ -104,7 +105,7 @@ impl SchedulerView {
             let Some(reason) = self.problem(fleet, node) else { continue };
             let is_busy = self.node(id).is_some_and(|seen| !seen.work.is_empty());
             let mut not_ready = NotReady {
-                reason: truncate_reason(reason),
+                reason: truncate_reason(with_join_failure(node, reason)),
                 since_ms: known.map_or(self.at_ms, |known| known.since_ms),
                 is_joining: !is_busy && known.is_some_and(|known| known.is_joining),
                 ..NotReady::default()
@@ -217,6 +218,14 @@ impl SchedulerView {
         };
         let of_pool = self.unmatched_busy_node(fleet, node);
         of_pool.or_else(|| self.possible_aliases(fleet, node).find(|seen| !is_other(seen)))
+    }
+}
+
+/// Adds the failure of the node's join script to `reason`, which outlives the machine.
+fn with_join_failure(node: &Node, reason: String) -> String {
+    match node.conditions().iter().find(|one| &*one.rule == JOIN_SCRIPT) {
+        Some(failure) => format!("{reason} ({})", failure.message),
+        None => reason,
     }
 }
 

@@ -3,7 +3,7 @@ use std::{net::IpAddr, path::PathBuf, sync::Arc};
 use navarch_config::render;
 use navarch_fleet::{FleetState, Instance};
 use navarch_host::Clock;
-use navarch_proto::fleet::PoolSpec;
+use navarch_proto::fleet::{Bootstrap, PoolSpec};
 use navarch_provider::set_up::{boots_agents, set_up};
 
 use super::client::{Remote, Ssh};
@@ -33,20 +33,19 @@ impl SshAccess {
         Self { remote, control_plane: Box::new(control_plane) }
     }
 
-    /// Returns why this replica cannot set up the pool's machines, in which case none should be
-    /// launched. Returns `None` if setup is possible or not needed.
+    /// Returns why this replica cannot set up the pool's machines. Returns `None` if setup is
+    /// possible or not needed.
     pub(crate) fn fault(&self, fleet: &FleetState, pool: &PoolSpec) -> Option<String> {
         let bootstrap = set_up(pool)?;
         if pool.providers.iter().all(|entry| boots_agents(fleet, &entry.name)) {
             return None;
         }
-        // A configuration applied by an earlier release may refer to template variables that do not
-        // exist.
-        let wrong =
-            bootstrap.setup_commands.iter().find_map(|one| render(one, |_| String::new()).err());
-        let wrong = wrong.map(|error| format!("setup_commands: {}", error.message));
-        let fault = wrong.or_else(|| self.remote.fault(&bootstrap.ssh_private_key_path))?;
-        Some(format!("new machines could not be set up: {fault}"))
+        set_up_fault(bootstrap, self.remote.fault(&bootstrap.ssh_private_key_path))
+    }
+
+    /// Returns why the system's `ssh` could not run a pool's setup commands.
+    pub fn system_fault(bootstrap: &Bootstrap) -> Option<String> {
+        set_up_fault(bootstrap, Ssh::client_fault(&bootstrap.ssh_private_key_path))
     }
 
     /// Renders a command template for `instance`, whose machine is at `host`.
@@ -76,6 +75,15 @@ impl SshAccess {
         };
         render(template, value).map_err(|error| error.message)
     }
+}
+
+fn set_up_fault(bootstrap: &Bootstrap, of_client: Option<String>) -> Option<String> {
+    // A configuration applied by an earlier release may refer to template variables that do not
+    // exist.
+    let wrong =
+        bootstrap.setup_commands.iter().find_map(|one| render(one, |_| String::new()).err());
+    let fault = wrong.map(|error| format!("setup_commands: {}", error.message)).or(of_client)?;
+    Some(format!("new machines could not be set up: {fault}"))
 }
 
 /// Returns whether every URL in a comma-separated list has a loopback host.

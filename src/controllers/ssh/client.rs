@@ -95,6 +95,19 @@ impl Ssh {
         Self { clock, folder }
     }
 
+    /// Returns why `ssh` cannot log in with the private key at the path `key`.
+    pub(super) fn client_fault(key: &str) -> Option<String> {
+        if find_program(PROGRAM).is_none() {
+            let remedy =
+                "install OpenSSH's client on each replica (`apt-get install openssh-client`)";
+            return Some(format!(
+                "there is no program `{PROGRAM}` in the replica's PATH; {remedy}"
+            ));
+        }
+        key_file::fault(&key_file::located(key))
+            .map(|fault| format!("ssh_private_key_path: {fault}"))
+    }
+
     fn command(&self, program: &Path, target: &Target) -> Command {
         let mut command = Command::new(program);
         for name in navarch_host::TOKEN_VARIABLES {
@@ -149,15 +162,7 @@ impl Ssh {
 #[async_trait]
 impl Remote for Ssh {
     fn fault(&self, key: &str) -> Option<String> {
-        if find_program(PROGRAM).is_none() {
-            let remedy =
-                "install OpenSSH's client on each replica (`apt-get install openssh-client`)";
-            return Some(format!(
-                "there is no program `{PROGRAM}` in the replica's PATH; {remedy}"
-            ));
-        }
-        key_file::fault(&key_file::located(key))
-            .map(|fault| format!("ssh_private_key_path: {fault}"))
+        Self::client_fault(key)
     }
 
     async fn run(&self, target: &Target, script: &str, limit: Duration) -> Session {

@@ -25,9 +25,10 @@ use crate::{
 /// (`internal/rm/health.go`).
 const APPLICATION_XIDS: [u32; 6] = [13, 31, 43, 45, 68, 109];
 /// The checks that find no hardware fault, whichever action is configured for them.
-const SOFTWARE_CHECKS: [&str; 7] = [
+const SOFTWARE_CHECKS: [&str; 8] = [
     GPU_DRIVER_CHECK,
     SCHEDULER_RULE,
+    "join-script",
     "disk-full",
     "mount-missing",
     "mount-hung",

@@ -1,16 +1,20 @@
 use std::collections::BTreeMap;
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
+use navarch_config::ProviderType;
 
 use super::{
     ec2::Parameters,
     template::{self, Card, Profile, Template},
 };
-use crate::{OrderTerms, ProviderError, cloud::CloudOptions, launch::OPTIONAL_ZONE};
+use crate::{
+    OrderTerms, ProviderError, architecture::Architecture, cloud::CloudOptions,
+    launch::OPTIONAL_ZONE,
+};
 
 /// Maximum size of user data in bytes, before Base64 encoding. Source: "Run commands when you
 /// launch an EC2 instance", EC2 user guide.
-const USER_DATA_LIMIT: usize = 16 * 1_024;
+pub(crate) const USER_DATA_LIMIT: usize = 16 * 1_024;
 
 /// The provider's settings that apply to every EC2 launch.
 pub(super) struct LaunchOptions {
@@ -164,8 +168,7 @@ impl LaunchOptions {
 /// Returns the latest Deep Learning base image with NVIDIA's driver, as a public SSM parameter.
 /// Source: "Finding the ID of a DLAMI", Deep Learning AMIs guide.
 fn default_image(instance_type: &str) -> String {
-    // The g5g (Graviton) and `-gb` (Grace) instance types need an Arm image.
-    let is_arm = instance_type.starts_with("g5g.") || instance_type.contains("-gb");
+    let is_arm = Architecture::of_type(ProviderType::Aws, instance_type) == Some(Architecture::Arm);
     let architecture = if is_arm { "arm64" } else { "x86_64" };
     format!(
         "resolve:ssm:/aws/service/deeplearning/ami/{architecture}/base-oss-nvidia-driver-gpu-ubuntu-22.04/latest/ami-id"

@@ -40,6 +40,7 @@ mod wire;
 
 #[doc(hidden)]
 pub use groups::ec2_machine;
+pub(super) use launch::USER_DATA_LIMIT;
 pub(super) use provider::AwsProvider;
 pub use provider::configured_aws_regions;
 #[doc(hidden)]

@@ -1,10 +1,13 @@
 use std::collections::BTreeMap;
 
+use navarch_config::ProviderType;
 use serde_json::{Value, json};
 use uuid::Uuid;
 
 use super::{template::Template, wire::region};
-use crate::{OrderSpec, OrderTerms, ProviderError, cloud::CloudOptions};
+use crate::{
+    OrderSpec, OrderTerms, ProviderError, architecture::Architecture, cloud::CloudOptions,
+};
 
 /// Boot disk size for the default image, whose own size leaves no room for a job's container image.
 /// Other images keep their own size, because they could be larger than this value.
@@ -175,9 +178,10 @@ fn seconds(count: u64) -> Value {
 }
 
 /// Returns Ubuntu with NVIDIA's driver, which Google and Canonical maintain for machines with
-/// accelerators. A4X machines have Arm processors.
+/// accelerators.
 fn default_image(machine_type: &str) -> String {
-    let architecture = if machine_type.starts_with("a4x-") { "arm64" } else { "amd64" };
+    let architecture =
+        Architecture::of_type(ProviderType::Gcp, machine_type).unwrap_or(Architecture::X86);
     format!(
         "projects/ubuntu-os-accelerator-images/global/images/family/ubuntu-accelerator-2404-{architecture}-with-nvidia-580"
     )

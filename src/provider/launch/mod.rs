@@ -5,7 +5,7 @@
 //! | `place.rs` | The places where a pool may launch, and the request for one of them |
 //! | `placement_state.rs` | A pool's distribution over zones and reservations |
 //! | `offers.rs`, `reservations.rs` | Caches of a provider's instance types and reservations |
-//! | `delivery.rs` | The addresses and the key with which new agents join |
+//! | `delivery.rs` | How a new machine starts its agent, and why it could not |
 
 mod delivery;
 mod offers;
@@ -14,7 +14,7 @@ mod placement_state;
 mod reservations;
 
 pub use self::{
-    delivery::{AgentDelivery, DeliveryFault},
+    delivery::{AgentDelivery, BootPlan, EXAMPLE_INSTANCE},
     offers::{Offer, Offers},
     place::{NoPlace, Place, Places},
     placement_state::PlacementState,

@@ -36,4 +36,4 @@ mod ssh;
 mod testing;
 
 pub(super) use provider::StaticProvider;
-pub(super) use script::agent_script;
+pub(super) use script::{agent_script, check_user_data};

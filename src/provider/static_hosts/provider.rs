@@ -5,6 +5,7 @@ use std::{
 };
 
 use async_trait::async_trait;
+use futures::future::join_all;
 use navarch_host::Instant;
 use navarch_outbound::TransportError;
 use navarch_proto::fleet::{ProviderSpec, StaticHost};
@@ -17,7 +18,7 @@ use super::{
     ssh::Ssh,
 };
 use crate::{
-    InstanceType, Machine, MachineLocation, MachineState, Order, OrderSpec, Provider,
+    InstanceType, Machine, MachineLocation, MachineState, Order, OrderCheck, OrderSpec, Provider,
     ProviderError, Restart, Termination,
     call_kind::Kind,
     cloud::{Caller, CloudOptions, is_older},
@@ -26,6 +27,8 @@ use crate::{
 
 /// How long polled host statuses stay valid, so that a burst of launches polls each host only once.
 const RECENT: Duration = Duration::from_secs(5);
+/// How long `provider check` waits for a BMC.
+const BMC_WAIT: Duration = Duration::from_secs(10);
 /// Maximum age of host statuses when reporting available instance types. Listings normally refresh
 /// them sooner.
 const OFFER_AGE: Duration = Duration::from_secs(600);
@@ -86,11 +89,7 @@ impl StaticProvider {
                 format!("instance ID {:?} is not usable as a file name", order.instance_id);
             return Err(ProviderError::Invalid(message));
         }
-        if !spec.user_data.is_empty() && !spec.user_data.starts_with("#!") {
-            let message = "the pool's user data is executed as a script on running hosts, and has to begin \
-                 with #!, like #!/bin/sh";
-            return Err(ProviderError::Invalid(message.to_owned()));
-        }
+        super::check_user_data(&spec.user_data)?;
         let fits = |host: &&Host| {
             host.spec.instance_type == spec.instance_type
                 && (spec.zone.is_empty() || host.spec.zone == spec.zone)
@@ -307,6 +306,28 @@ impl Provider for StaticProvider {
             (Some(claim), _) if claim.order == order => Ok(Termination::Accepted),
             _ => Ok(Termination::Gone),
         }
+    }
+
+    /// Reads the power state of the hosts, because their BMCs are otherwise first used in an outage.
+    async fn check_order(&self, order: &Order) -> Option<Result<OrderCheck, ProviderError>> {
+        let hosts = match order.spec().and_then(|spec| self.matching_hosts(order, &spec)) {
+            Ok(hosts) => hosts,
+            Err(error) => return Some(Err(error)),
+        };
+        let mut reads = Vec::new();
+        for host in hosts {
+            let Some(controller) = &host.controller else { continue };
+            reads.push(async move {
+                let late = ProviderError::Unanswered(format!("no response within {BMC_WAIT:?}"));
+                let read = self.rack.clock.timeout(BMC_WAIT, controller.is_off()).await;
+                let error = read.unwrap_or(Err(late)).err()?;
+                Some(format!("the BMC of {}: {error}", host.name()))
+            });
+        }
+        let count = Some(reads.len()).filter(|count| *count > 0)?;
+        let warnings: Vec<_> = join_all(reads).await.into_iter().flatten().collect();
+        let shown = format!("{} of {count} BMCs are usable", count - warnings.len());
+        Some(Ok(OrderCheck { shown, warnings }))
     }
 
     fn may_restart(&self) -> bool {

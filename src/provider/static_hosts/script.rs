@@ -2,7 +2,7 @@ use std::fmt::Write as _;
 
 use navarch_config::quoted;
 
-use crate::user_data::{File, INSTALL_PATH};
+use crate::{ProviderError, user_data::File};
 
 const HOST: &str = include_str!("host.sh");
 const STOP_AGENT: &str = include_str!("stop_agent.sh");
@@ -46,9 +46,19 @@ impl Action<'_> {
     }
 }
 
+/// Checks that a host can execute the user data.
+pub(crate) fn check_user_data(text: &str) -> Result<(), ProviderError> {
+    if text.is_empty() || text.starts_with("#!") {
+        return Ok(());
+    }
+    let message = "the pool's user data is executed as a script on running hosts, and has to begin \
+                   with #!, like #!/bin/sh";
+    Err(ProviderError::Invalid(message.to_owned()))
+}
+
 /// Returns a script that writes `files`, saves a script that stops the agent on release, and runs
-/// the agent installer.
-pub(crate) fn agent_script(files: &[File<'_>]) -> String {
+/// `command`.
+pub(crate) fn agent_script(files: &[File<'_>], command: &[&str]) -> String {
     // The agent does not run as root and must be able to read `ca.pem` in this directory.
     let mut script =
         "#!/bin/sh\nset -eu\nmkdir -p /etc/navarch\nchmod a+x /etc/navarch\n".to_owned();
@@ -58,7 +68,7 @@ pub(crate) fn agent_script(files: &[File<'_>]) -> String {
         let _ = writeln!(script, "chmod {mode} {path}");
     }
     let _ = writeln!(script, "printf '%s' {} >\"$NAVARCH_CLAIM/stop\"", quoted(STOP_AGENT));
-    let _ = writeln!(script, "chmod 700 \"$NAVARCH_CLAIM/stop\"\nexec {INSTALL_PATH}");
+    let _ = writeln!(script, "chmod 700 \"$NAVARCH_CLAIM/stop\"\nexec {}", command.join(" "));
     script
 }
 
@@ -67,6 +77,7 @@ mod tests {
     use std::{env, fs, os::unix::fs::PermissionsExt as _, process::Command};
 
     use super::*;
+    use crate::user_data::INSTALL_PATH;
 
     #[test]
     fn shell_quoting_prevents_command_injection() {
@@ -91,7 +102,7 @@ mod tests {
             fs::set_permissions(path(name), fs::Permissions::from_mode(0o700)).unwrap();
         };
         // Redirect paths and stub `systemctl`, so that the test does not modify this machine.
-        program("start", &agent_script(&files).replace("/etc/navarch", &etc));
+        program("start", &agent_script(&files, &[INSTALL_PATH]).replace("/etc/navarch", &etc));
         program("systemctl", "#!/bin/sh\necho \"$@\" >>\"$LOG\"\n");
         let run = |name: &str| {
             let search = format!("{}:{}", folder.path().display(), env::var("PATH").unwrap());

@@ -12,9 +12,9 @@ const OPTIONS_FILE: &str = "/etc/default/slurmd";
 /// `slurmd.service`, `systemctl` reads the options file and splits `$SLURMD_OPTIONS`. Both steps
 /// remove quotes as a shell does (systemd.exec(5), systemd.service(5)).
 const MACHINE: &str = r#"
-id=i-1
+NAVARCH_NODE_ID=i-1
 slurmd() { printf '%s\n' "$@"; }
-systemctl() { . ./options && eval "slurmd $SLURMD_OPTIONS"; }
+systemctl() { [ "$1" != restart ] || { . ./options && eval "slurmd $SLURMD_OPTIONS"; }; }
 "#;
 
 /// Runs a join script, and returns the arguments that slurmd receives.
@@ -62,7 +62,7 @@ fn join_command_of_the_slurm_guide_drains_the_node_with_navarchs_reason() {
 fn join_reason_that_a_shell_has_stripped_of_its_quotes_is_still_navarchs() {
     let script = r#"
 echo "SLURMD_OPTIONS=\"--conf 'State=DRAIN Reason="navarch: joining"'\"" >/etc/default/slurmd
-systemctl enable --now slurmd
+systemctl restart slurmd
 "#;
     let arguments = slurmd_arguments(script);
     assert_eq!(stored_reason(&arguments[1]), "navarch:");

@@ -72,7 +72,8 @@ fn fake_provider(real: ProviderSpec) -> ProviderSpec {
 
 fn simulate_pool(pool: &mut PoolSpec) {
     (pool.bootstrap, pool.notifier, pool.boot_disk, pool.launch_options) = Default::default();
-    (pool.user_data, pool.agent_delivery, pool.agent_package) = Default::default();
+    (pool.user_data, pool.join_script, pool.agent_delivery, pool.agent_package) =
+        Default::default();
     make_abstract(&mut pool.instance_type);
     for entry in &mut pool.providers {
         (entry.boot_disk, entry.launch_options) = Default::default();

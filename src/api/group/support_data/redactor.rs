@@ -8,9 +8,10 @@ use super::words::{is_plain, is_separator, names_secret, url_parts};
 
 const HIDDEN: &str = "[hidden]";
 /// The fields in which users write arbitrary text. `options` has keys such as `tags.NAME`.
-const PRIVATE_FIELDS: [&str; 8] = [
+const PRIVATE_FIELDS: [&str; 9] = [
     "headers",
     "user_data",
+    "join_script",
     "setup_commands",
     "template",
     "ssh_keys",

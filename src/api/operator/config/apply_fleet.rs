@@ -1,3 +1,5 @@
+use std::collections::BTreeSet;
+
 use bytes::Bytes;
 use navarch_config::configured;
 use navarch_fleet::{Feature, FleetState, LIFECYCLE_LEVEL};
@@ -7,6 +9,7 @@ use navarch_proto::{
     fleet::{ApplyFleetSpec, FleetSpec, PoolSpec, proposal::Kind},
     frame,
 };
+use navarch_provider::launch::EXAMPLE_INSTANCE;
 use navarch_store::View;
 use tonic::{Code, Status};
 
@@ -78,6 +81,7 @@ async fn attempt(
     let next = fleet.with_modes_of(&wanted).map_err(|why| crate::errors::from_rejection(&why))?;
     let changed = wanted.pools.iter().filter(|pool| fleet.pool_spec(&pool.name) != Some(*pool));
     warnings.extend(changed.filter_map(|pool| fleet.evidence_warning(pool)));
+    warnings.extend(boot_warnings(call, fleet, &wanted));
     let left = |block: &str, name: &str| left(fleet, block, name, request.force);
     let added = wanted.pools.iter().filter(|pool| fleet.pool_spec(&pool.name).is_none());
     let warnings = warnings.iter().map(|warning| format!("warning: {warning}"));
@@ -116,6 +120,26 @@ async fn attempt(
     let changes = earlier_changes(call, fleet, committed.accepted.revision);
     message.changes = changes.unwrap_or(message.changes);
     Ok(Answer { message: ApplyFleetResponse { applied: true, ..message }, index: committed.index })
+}
+
+/// Returns why the machines of changed pools and providers could not start their agents.
+fn boot_warnings(call: &Call, fleet: &FleetState, wanted: &FleetSpec) -> BTreeSet<String> {
+    let mut warnings = BTreeSet::new();
+    let Some(delivery) = call.api.delivery.get() else { return warnings };
+    for pool in &wanted.pools {
+        let name = &pool.name;
+        for entry in &pool.providers {
+            let provider = wanted.providers.iter().find(|one| one.name == entry.name);
+            let is_changed =
+                fleet.pool_spec(name) != Some(pool) || fleet.provider_spec(&entry.name) != provider;
+            let Some(provider) = provider.filter(|_| is_changed) else { continue };
+            let boot = delivery.plan(pool, entry, provider, EXAMPLE_INSTANCE);
+            let held = format!("pool {name} will launch nothing at {}", entry.name);
+            warnings.extend(boot.faults.iter().map(|why| format!("{held}: {why}")));
+            warnings.extend(boot.doubts.iter().map(|why| format!("pool {name}: {why}")));
+        }
+    }
+    warnings
 }
 
 /// Returns the changes of configuration `revision` if an earlier attempt of this call created it.

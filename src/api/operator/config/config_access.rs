@@ -58,6 +58,7 @@ fn sensitive(spec: &mut FleetSpec) -> BTreeMap<String, &mut String> {
             owner.map(|one| (format!("{path}.external.replace_webhook"), &mut one.headers)),
         );
         values.insert(format!("{path}.user_data_text"), &mut pool.user_data);
+        values.insert(format!("{path}.join_script_text"), &mut pool.join_script);
         let commands =
             pool.bootstrap.iter_mut().flat_map(|one| &mut one.setup_commands).enumerate();
         values.extend(
@@ -176,7 +177,11 @@ fn destinations(spec: &FleetSpec) -> BTreeSet<(String, String)> {
         Some((key, format!("{ssh_user} {ssh_private_key_path} {setup_commands:?}")))
     });
     let first_boots = spec.pools.iter().flat_map(|pool| {
-        let keys = [("user_data_file", &pool.user_data), ("agent_package", &pool.agent_package)];
+        let keys = [
+            ("user_data_file", &pool.user_data),
+            ("join_script_file", &pool.join_script),
+            ("agent_package", &pool.agent_package),
+        ];
         keys.map(|(key, value)| (format!("pools.{}.{key}", pool.name), value.clone()))
     });
     let images = spec.pools.iter().flat_map(|pool| {
@@ -270,6 +275,7 @@ mod destination_tests {
             "notifier: {type: slurm, slurm: {url: 'http://slurm.example', token_env: T}}",
             "notifier: {type: kubernetes}",
             "agent_package: 'https://packages.example/a.deb'",
+            "join_script_text: reboot",
             "ssh_keys: [mine]",
             "image: mine",
         ] {

@@ -30,7 +30,7 @@ pub(super) fn launches(fleet: &FleetState, pool: &Pool, now: LogTime) -> Vec<Fin
         };
         let hint = match fleet.instance(last.as_str()).map(|one| one.failure) {
             Some(FailureKind::NotJoined) => {
-                "check how the image and the user data join the machine to the scheduler"
+                "check how the image and the join script or user data join the machine to the scheduler"
             }
             _ => hint,
         };

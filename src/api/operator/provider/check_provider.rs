@@ -12,7 +12,9 @@ use navarch_provider::{
     InstanceType, Order, OrderCheck, Provider, ProviderError, Reservation,
     drift::{instance_type, regions},
     labels,
-    launch::{DeliveryFault, NoPlace, Place, PlacementState, Places, Reading, describe, obstacle},
+    launch::{
+        EXAMPLE_INSTANCE, NoPlace, Place, PlacementState, Places, Reading, describe, obstacle,
+    },
 };
 use navarch_scaling::LaunchHold;
 use tonic::Status;
@@ -142,15 +144,11 @@ impl Checker<'_> {
             checks.warn("instance type", of_pool(&text));
         }
         let delivery = self.call.api.delivery.get().cloned().unwrap_or_default();
-        let user_data = delivery.user_data(pool, self.spec, "check").unwrap_or_else(|fault| {
-            if fault == DeliveryFault::NoJoinKey {
-                checks.fail("agent", of_pool(&LaunchHold::NoJoinKey));
-            }
-            String::new()
-        });
-        if let Some((_, doubt)) = delivery.doubt(pool, self.spec) {
-            checks.warn("agent", doubt);
-        }
+        let boot = delivery.plan(pool, entry, self.spec, EXAMPLE_INSTANCE);
+        boot.faults.iter().for_each(|fault| checks.fail("agent", of_pool(fault)));
+        boot.doubts.iter().for_each(|doubt| checks.warn("agent", of_pool(doubt)));
+        // The rest of the request is tested even if its user data is unusable.
+        let user_data = if boot.faults.is_empty() { boot.user_data } else { String::new() };
         let reading = self.reservation(entry, native_type, checks).await;
         let begins_later = |one: &Reservation| one.starts_at_ms > Some(self.now.as_ms());
         let is_awaited = reading.as_ref().is_some_and(|one| one.found.iter().any(begins_later));

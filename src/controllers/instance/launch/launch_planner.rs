@@ -8,7 +8,7 @@ use navarch_host::planted::{self, Bug};
 use navarch_proto::fleet::{FailureKind, LaunchZone, PoolProvider, PoolSpec, RequestInstance};
 use navarch_provider::{
     drift::{instance_type, regions},
-    launch::{DeliveryFault, NoPlace, Offer, Place, PlacementState, Places},
+    launch::{NoPlace, Offer, Place, PlacementState, Places},
     observes,
     selection::{Candidate, Strategy, rank},
 };
@@ -105,9 +105,6 @@ impl LaunchPlanner<'_> {
         instance_id: &str,
         placement: &PlacementState,
     ) -> Result<(Place<'p>, String), LaunchHold> {
-        if let Some(fault) = self.providers.ssh().and_then(|ssh| ssh.fault(self.fleet, pool)) {
-            return Err(LaunchHold::Misconfigured(fault));
-        }
         let strategy = pool
             .strategy
             .parse::<Strategy>()
@@ -127,13 +124,14 @@ impl LaunchPlanner<'_> {
                     reasons.push(reason);
                     continue;
                 }
-                match self.providers.delivery().user_data(pool, place.provider, instance_id) {
-                    Ok(user_data) if place.is_full => full = full.or(Some((place, user_data))),
-                    Ok(user_data) => return Ok((place, user_data)),
-                    Err(DeliveryFault::NoJoinKey) => return Err(LaunchHold::NoJoinKey),
-                    Err(DeliveryFault::Unreachable(why)) => {
-                        reasons.push(LaunchHold::Misconfigured(why));
-                    }
+                let boot =
+                    self.providers.delivery().plan(pool, place.entry, place.provider, instance_id);
+                if !boot.faults.is_empty() {
+                    reasons.push(LaunchHold::Misconfigured(boot.faults.join("; ")));
+                } else if place.is_full {
+                    full = full.or(Some((place, boot.user_data)));
+                } else {
+                    return Ok((place, boot.user_data));
                 }
             }
         }
