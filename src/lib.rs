@@ -87,8 +87,8 @@ pub use navarch_proto as proto;
 /// The agent that runs on each GPU machine.
 pub mod agent {
     pub use navarch_agent::{
-        Agent, AgentConfig, AgentError, BadDiagnostic, Diagnostic, MachineOptions, MachineReport,
-        NoticeSource, OutboxBounds, check_once, client_options, machine_id,
+        Agent, AgentConfig, AgentError, BadDiagnostic, BmcAccess, Diagnostic, MachineOptions,
+        MachineReport, NoticeSource, OutboxBounds, check_once, client_options, machine_id,
     };
 
     /// Access to the GPUs of a machine.

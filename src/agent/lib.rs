@@ -75,7 +75,7 @@ mod system;
 pub use config::{AgentConfig, client_options};
 pub use diagnostic::{BadDiagnostic, Diagnostic};
 pub use error::AgentError;
-pub use machine::{MachineOptions, MachineReport, check_once};
+pub use machine::{BmcAccess, MachineOptions, MachineReport, check_once};
 pub use machine_id::machine_id;
 pub use node_agent::Agent;
 pub use notice_source::NoticeSource;

@@ -116,6 +116,9 @@ pub const BUILT_IN: &[(&str, Rule)] = &[
     ("mount-missing", state(Action::Hold, 0, 0)),
     ("mount-hung", state(Action::Hold, 30 * SECOND, 0)),
     ("disk-full", Rule { limit: Some(98), ..state(Action::Hold, 0, 0) }),
+    ("fan-fault", state(Action::Warn, 0, 0)),
+    ("power-supply-fault", state(Action::Warn, 0, 0)),
+    ("redundancy-lost", state(Action::Warn, 0, 0)),
     ("version", state(Action::Hold, 0, 0)),
     ("clock", Rule { limit: Some(5), ..state(Action::Warn, 0, 0) }),
 ];

@@ -20,6 +20,7 @@ use super::{
     mounts::{self, Mount},
     nvme, pci, port_addresses, port_counters, port_moves, ports, ram, results,
     scan::{Finding, Scan},
+    sensors::{self, Readout},
     versions::{self, Facts},
 };
 use crate::{
@@ -66,6 +67,8 @@ pub(super) struct Inspector {
     files: Files,
     memory: Memory,
     pub(super) settings: GetMachineChecksResponse,
+    /// The latest sensors of the BMC, which the caller reads.
+    pub(super) bmc: Readout,
     log: Option<LogTail>,
     cards: Vec<Card>,
     ignored_cards: BTreeSet<String>,
@@ -102,6 +105,7 @@ impl Inspector {
             files: Files::new(spawner),
             memory,
             log,
+            bmc: Readout::default(),
             cards: Vec::new(),
             ignored_cards: BTreeSet::new(),
             pci: pci::Devices::default(),
@@ -217,6 +221,7 @@ impl Inspector {
             ram::check(&mut scan, sys, !round.waits);
         }
         mounts::check_space(&mut scan, &mounts, watches_root);
+        sensors::check(&mut scan, sys, &self.bmc);
         versions::check(&mut scan, sys, (cards, &drives, links), &mut self.facts);
         self.slow_findings = scan.findings;
         findings

@@ -10,6 +10,7 @@
 //! | `cards`, `auxiliary_cards`, `ports`, `port_addresses`, `port_counters`, `port_flaps`, `port_moves`, `lent_ports` | InfiniBand, RoCE and EFA |
 //! | `gpus`, `gpu_fabric`, `pci`, `pci_links` | NVLink and PCIe |
 //! | `ram`, `nvme`, `mounts`, `log_messages`, `versions` | The other scans |
+//! | `sensors` | Fans and power supplies, through hwmon and the BMC |
 //! | `results` | Turns observations into check results, applying the configured delays |
 //! | `custom`, `escapes` | Runs custom checks, and strips terminal escapes from their output |
 
@@ -45,6 +46,7 @@ mod ports;
 mod ram;
 mod results;
 mod scan;
+mod sensors;
 mod tally;
 #[cfg(test)]
 mod tests;
@@ -55,6 +57,7 @@ use std::{collections::BTreeMap, path::PathBuf};
 pub(super) use gpus::missing_links;
 pub(super) use monitor::{Monitor, run};
 pub use once::{MachineReport, check_once};
+pub use sensors::bmc::BmcAccess;
 
 use super::Diagnostic;
 
@@ -67,11 +70,13 @@ pub struct MachineOptions {
     pub sys_dir: Option<PathBuf>,
     /// The custom checks, by name.
     pub checks: BTreeMap<String, Diagnostic>,
+    /// How the sensors of the BMC are read.
+    pub bmc: BmcAccess,
 }
 
 impl MachineOptions {
     /// Creates options from the sysfs mount point and the custom checks.
     pub fn new(sys_dir: Option<PathBuf>, checks: BTreeMap<String, Diagnostic>) -> Self {
-        Self { sys_dir, checks }
+        Self { sys_dir, checks, bmc: BmcAccess::default() }
     }
 }

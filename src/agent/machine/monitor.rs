@@ -17,6 +17,7 @@ use super::{
     MachineOptions, custom,
     inspector::{Inspector, Paths, Round, SCAN_MS, SLOW_SCAN_MS},
     scan::{BOOT_GRACE, Finding, State, rule},
+    sensors::{Readout, bmc},
     versions::Facts,
 };
 use crate::{AgentConfig, gpu::GpuError, jitter::jittered, shared::Shared, system::uptime};
@@ -43,6 +44,7 @@ struct Latest {
     settings: Option<GetMachineChecksResponse>,
     results: Vec<HealthCheckResult>,
     facts: Facts,
+    bmc: Readout,
     /// The last result of each custom check, with the sequence number of the repair that preceded
     /// it.
     custom: BTreeMap<String, (u64, Finding)>,
@@ -61,7 +63,11 @@ pub(crate) async fn run(shared: &Shared) {
             shared.clock.sleep(jittered(Duration::from_millis(SCAN_MS), 0.8)).await;
         }
     };
-    shared.until_stopped(async { tokio::join!(scans, monitor.run_custom(shared)) }).await;
+    shared
+        .until_stopped(async {
+            tokio::join!(scans, monitor.run_custom(shared), monitor.read_bmc(shared))
+        })
+        .await;
 }
 
 /// Returns the failed checks that make the node unschedulable.
@@ -190,11 +196,13 @@ impl Monitor {
             (slot.take(), self.paths(&shared.config), Arc::clone(&self.spawner));
         let (names, is_slow): (Vec<String>, _) =
             (self.options.checks.keys().cloned().collect(), gpus.is_some());
+        let bmc = self.latest().bmc.clone();
         let body = move || {
             let mut inspector = inspector.unwrap_or_else(|| Inspector::open(paths, spawner, false));
             if let Some(settings) = settings {
                 inspector.settings = settings;
             }
+            inspector.bmc = bmc;
             let custom = with_pending(custom, &names, &inspector, now_ms);
             let found = inspector.inspect(&Round { now_ms, gpus, custom, waits: true });
             (inspector, found)
@@ -211,6 +219,21 @@ impl Monitor {
             shared.check_requests.request();
         }
         (latest.results, latest.facts) = (results, facts);
+    }
+
+    /// Reads the BMC periodically, once the pool's settings are known. Scans use the latest result.
+    async fn read_bmc(&self, shared: &Shared) {
+        let clock = &shared.clock;
+        loop {
+            let settings = self.latest().settings.clone().filter(|all| all.digest != 0);
+            let (started, mut pause) = (clock.now(), Duration::from_millis(SCAN_MS));
+            if let Some(settings) = settings {
+                let readout = bmc::read(&self.options, &settings, clock, bmc::TIMEOUT).await;
+                self.latest().bmc = readout;
+                pause = bmc::pause(clock.now().since(started));
+            }
+            clock.sleep(jittered(pause, 0.8)).await;
+        }
     }
 
     /// Runs the custom checks, one at a time.

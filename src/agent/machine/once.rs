@@ -12,6 +12,7 @@ use super::{
     MachineOptions, custom,
     inspector::{Inspector, Paths, Round},
     scan::{Finding, rule},
+    sensors::bmc,
 };
 use crate::{
     AgentConfig,
@@ -59,6 +60,7 @@ pub async fn check_once(
         state_file: config.state_dir.as_ref().map(|folder| folder.join(STATE_FILE)),
     };
     let mut inspector = Inspector::open(paths, Arc::clone(spawner), true);
+    inspector.bmc = bmc::read(options, &settings, clock, bmc::ONCE_TIMEOUT).await;
     inspector.settings = settings;
     let mut readings = 0;
     loop {

@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 
 use clap::Args;
 use navarch_agent::{
-    AgentConfig, Diagnostic, MachineOptions,
+    AgentConfig, BmcAccess, Diagnostic, MachineOptions,
     gpu::{self, FakeGpus, GpuSource},
 };
 use navarch_agent_protocol::machine_checks::{MAX_CUSTOM_CHECKS, check_custom_name};
@@ -26,6 +26,10 @@ pub(crate) struct MachineArguments {
     /// Custom check: a program or socket with Nagios exit codes; may be repeated
     #[arg(long = "check", value_name = "NAME=/PROGRAM ARG...", value_parser = parse_check)]
     checks: Vec<(String, Diagnostic)>,
+    /// How to read the BMC's sensors: ipmitool with its options, the repair helper's socket, or
+    /// `none` [default: either of the first two, if --sys-dir shows a BMC]
+    #[arg(long, value_name = "/PROGRAM ARG...", value_parser = parse_ipmitool)]
+    ipmitool: Option<BmcAccess>,
     /// Kernel log to scan for faults: a device, a file in the same format, or `none` [default:
     /// /dev/kmsg, or none with --fake-gpus]
     #[arg(long, value_name = "PATH")]
@@ -48,6 +52,16 @@ fn parse_check(text: &str) -> Result<(String, Diagnostic), String> {
         .map_err(|_| "use NAME=/path/to/program, followed by space-separated arguments")?;
     check_custom_name(&name)?;
     Ok((name, program))
+}
+
+fn parse_ipmitool(text: &str) -> Result<BmcAccess, &'static str> {
+    match text {
+        "none" => Ok(BmcAccess::Off),
+        _ => text
+            .parse()
+            .map(BmcAccess::Through)
+            .map_err(|_| "use an absolute path, followed by space-separated arguments, or `none`"),
+    }
 }
 
 impl MachineArguments {
@@ -100,7 +114,9 @@ impl MachineArguments {
                 "--check is given {count} times; combine them into at most {MAX_CUSTOM_CHECKS}"
             ));
         }
-        Ok(MachineOptions::new(self.path(self.sys_dir.as_ref(), "/sys"), checks))
+        let mut options = MachineOptions::new(self.path(self.sys_dir.as_ref(), "/sys"), checks);
+        options.bmc = self.ipmitool.clone().unwrap_or_default();
+        Ok(options)
     }
 
     pub(crate) fn config(&self, node_id: String, invocation: &Invocation) -> AgentConfig {

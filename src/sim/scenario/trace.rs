@@ -25,7 +25,7 @@ const FELL_OFF_THE_BUS: Symptom = Symptom::Xid(79);
 
 /// Maps each fault description in a trace to how the fault appears to the control plane.
 /// Other faults are replayed as invisible.
-const SYMPTOMS: [(&str, Symptom); 17] = [
+const SYMPTOMS: [(&str, Symptom); 18] = [
     ("GPU DBE(Double Bit ECC) > Threshold", DOUBLE_BIT_ERROR),
     ("GPU Lost", FELL_OFF_THE_BUS),
     ("GPU device unknow error", FELL_OFF_THE_BUS),
@@ -37,6 +37,7 @@ const SYMPTOMS: [(&str, Symptom); 17] = [
     ("NIC Link Speed low", Symptom::Check),
     ("NIC Lost", Symptom::Check),
     ("Link Down", Symptom::Check),
+    ("Rnic Gid Error", Symptom::Check),
     ("FS Readonly", Symptom::Check),
     ("FS: Multiple Disk FS Error", Symptom::Check),
     ("Motherboard Failed", Symptom::Silent),
@@ -47,12 +48,8 @@ const SYMPTOMS: [(&str, Symptom); 17] = [
 
 /// The faults that raise only a warning by default. They start no repair, so they are replayed as
 /// invisible too.
-const WARNINGS: [&str; 4] = [
-    "Speed Critical (Sensor)",
-    "Power Supply Failure detected",
-    "Redundancy Lost",
-    "Rnic Gid Error",
-];
+const WARNINGS: [&str; 3] =
+    ["Speed Critical (Sensor)", "Power Supply Failure detected", "Redundancy Lost"];
 /// The maximum number of unknown descriptions that a summary lists.
 const MAX_LISTED: usize = 20;
 
