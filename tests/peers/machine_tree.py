@@ -67,8 +67,8 @@ class Tree:
         self.link(f"sys/bus/pci/devices/{slot}", path)
         return path
 
-    def card(self, number: int, state: str = "4: ACTIVE", rate: int = 400) -> None:
-        device = self.device(address(number), "0x15b3", "0x020700")
+    def card(self, number: int, state: str = "4: ACTIVE", rate: int = 400, slot: str = "") -> None:
+        device = self.device(slot or address(number), "0x15b3", "0x020700")
         card = device / "infiniband" / f"mlx5_{number}"
         self.link(card / "device", device)
         self.write(card / "fw_ver", "28.39")

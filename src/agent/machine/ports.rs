@@ -131,7 +131,9 @@ fn diagnose_outage(
         let was_set_down = scan.memory.turned_off.contains(&id);
         working.turned_off +=
             u32::from(was_set_down && card.is_turned_off(scan.files, sys, number));
-        working.has_unused = true;
+        // The second port of the card with the default route often has no cable.
+        working.has_unused |=
+            scan.memory.default_routes.iter().all(|one| slot(one) != slot(&card.address));
         // In these states the physical link is up, so the port is cabled to a running peer.
         if ["INIT", "ARMED"].contains(&state) && scan.absent() == State::Bad {
             return (
