@@ -48,7 +48,7 @@ pub(super) async fn run(shared: &Shared, command: &NodeCommand, program: &Diagno
     };
     match shared.probe.processes().await {
         Ok(1..) => return Outcome::could_not_run("the GPUs are in use by another process"),
-        Err(error) if shared.settings().gpus > 0 => {
+        Err(error) if shared.settings().gpus > 0 || shared.probe.unread().is_some() => {
             return Outcome::could_not_run(format!(
                 "cannot determine whether the GPUs are in use: {error}"
             ));

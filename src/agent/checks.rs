@@ -7,7 +7,8 @@ use navarch_proto::{
 };
 
 use super::{
-    gpu::{DriverFault, DriverFaultKind, GpuError, XidWatch},
+    AgentConfig,
+    gpu::{DriverFault, DriverFaultKind, GpuError, GpuProbe, XidWatch},
     kernel_log::LogWatch,
     shared::{Settings, Shared},
     system::uptime,
@@ -22,34 +23,71 @@ struct XidView {
     dropped: u64,
 }
 
-/// Runs every health check that the control plane has configured and returns the results.
-pub(super) async fn check_all(shared: &Shared, settings: &Settings) -> Vec<HealthCheckResult> {
-    let source = shared.probe.source();
+/// The results of the `boot` and `nvml` checks.
+pub(super) struct GpuChecks {
+    pub(super) boot: (HealthStatus, String),
+    pub(super) nvml: (HealthStatus, String),
+    report: Option<DriverReport>,
+}
+
+impl GpuChecks {
+    /// Returns whether GPUs are expected, and their driver is not running.
+    pub(super) fn lacks_driver(&self) -> bool {
+        matches!(&self.report, Some(DriverReport::Down(down)) if down.expected_gpus > 0)
+    }
+}
+
+/// Checks that the expected GPUs respond. `registered` is their number in the last registration.
+pub(super) async fn check_gpus(
+    probe: &GpuProbe,
+    config: &AgentConfig,
+    registered: usize,
+) -> GpuChecks {
+    let source = probe.source();
     // Query the driver's state both before and after reading GPU metrics. The driver may start or
     // stop in between, and a driver failure must not be blamed on a GPU.
     let fault = source.driver_fault();
-    let sample = shared.probe.sample().await;
-    let hung_for = shared.probe.hung_for();
+    let sample = probe.sample().await;
+    let hung_for = probe.hung_for();
     let fault = source.driver_fault().or(fault);
-    let expected =
-        shared.config.expected_gpus.unwrap_or_else(|| settings.gpus.max(source.installed()));
-    let down = fault.as_ref().map(|fault| driver_down(shared, fault, expected));
-    let without_driver = fault.zip(down.as_ref()).map(|(fault, down)| no_driver(fault.kind, down));
-    // The driver's state is omitted while the driver hangs, because the state is unknown. It is
-    // also omitted with `--expected-gpus 0`, so that the control plane does not apply its own
-    // expected GPU count.
-    let running = hung_for.is_none().then_some(DriverReport::Running);
-    let report = down.map(DriverReport::Down).or(running);
-    let report = report.filter(|_| shared.config.expected_gpus != Some(0));
+    // With `--expected-gpus 0`, the driver's state is omitted, so that the control plane does not
+    // apply its own expected GPU count.
+    let report = |report| Some(report).filter(|_| config.expected_gpus != Some(0));
+    let both = |result: (HealthStatus, String), report| GpuChecks {
+        boot: result.clone(),
+        nvml: result,
+        report,
+    };
+    let expected = config.expected_gpus.unwrap_or_else(|| registered.max(source.installed()));
+    match fault {
+        Some(_) if probe.bus().needs_no_driver() => {
+            both((HealthStatus::Healthy, "no GPU needs NVIDIA's driver".to_owned()), None)
+        }
+        Some(fault) => {
+            let down = driver_down(probe, config, &fault, expected);
+            both(no_driver(fault.kind, &down), report(DriverReport::Down(down)))
+        }
+        None if let Some(result) = unknown_while_slow(&sample, hung_for) => both(result, None),
+        None => GpuChecks {
+            boot: boot(&sample, expected),
+            nvml: driver(&sample, source.name(), expected),
+            // The state of a driver that hangs is unknown.
+            report: report(DriverReport::Running).filter(|_| hung_for.is_none()),
+        },
+    }
+}
+
+/// Runs every health check that the control plane has configured and returns the results.
+pub(super) async fn check_all(shared: &Shared, settings: &Settings) -> Vec<HealthCheckResult> {
+    let source = shared.probe.source();
+    let gpus = check_gpus(&shared.probe, &shared.config, settings.gpus).await;
     let (waiting, dropped) = shared.outbox.counts();
     let log = shared.kernel_log.watch();
     let view = XidView { driver: source.xid_watch(), log, waiting, dropped };
     let checks = settings.checks.iter().map(|name| {
         let (status, message) = match name.as_str() {
-            "boot" | "nvml" if let Some(result) = &without_driver => result.clone(),
-            "boot" | "nvml" if let Some(result) = unknown_while_slow(&sample, hung_for) => result,
-            "boot" => boot(&sample, expected),
-            "nvml" => driver(&sample, source.name(), expected),
+            "boot" => gpus.boot.clone(),
+            "nvml" => gpus.nvml.clone(),
             "xid" => xid(&view),
             _ => (
                 HealthStatus::Unknown,
@@ -58,7 +96,7 @@ pub(super) async fn check_all(shared: &Shared, settings: &Settings) -> Vec<Healt
         };
         let mut details = vec![("gpu_source".to_owned(), source.name().to_owned())];
         if name == "boot" || name == "nvml" {
-            details.extend(report.iter().flat_map(DriverReport::details));
+            details.extend(gpus.report.iter().flat_map(DriverReport::details));
         }
         if name == "xid" {
             details.push(("events_waiting".to_owned(), waiting.to_string()));
@@ -75,9 +113,14 @@ pub(super) async fn check_all(shared: &Shared, settings: &Settings) -> Vec<Healt
     checks.collect()
 }
 
-fn driver_down(shared: &Shared, fault: &DriverFault, expected_gpus: usize) -> DriverDown {
+fn driver_down(
+    probe: &GpuProbe,
+    config: &AgentConfig,
+    fault: &DriverFault,
+    expected_gpus: usize,
+) -> DriverDown {
     // A restart gets as much time as a boot, because a taint would keep the driver's new Pod out.
-    let waited = shared.probe.source().restarting_for().or_else(|| uptime(&shared.config.proc_dir));
+    let waited = probe.source().restarting_for().or_else(|| uptime(&config.proc_dir));
     DriverDown {
         reason: fault.reason.clone(),
         is_installed: fault.kind != DriverFaultKind::NotInstalled,

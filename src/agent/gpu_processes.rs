@@ -18,10 +18,18 @@ pub(super) async fn report(
     if !source.sees_processes() {
         return None;
     }
+    // The GPUs in the sample do not show that unread ones are idle.
+    let gpus = if shared.probe.unread().is_some() { &[] } else { gpus };
     let idle_seconds = shared.process_reports.idle_time(gpus, shared.clock.now()).as_secs();
     let users = match source.driver_fault() {
         _ if shared.is_resetting_gpus() => Err("the agent has released the GPU driver".to_owned()),
         Some(_) if has_no_gpus(shared, &NodeCommand::default()) => Ok(None),
+        Some(_)
+            if shared.probe.bus().needs_no_driver()
+                && let Some(gpus) = shared.probe.unread() =>
+        {
+            Err(gpus.reason)
+        }
         Some(fault) => Err(fault.reason),
         // A second query of a driver that hangs would delay the heartbeat again.
         None if hangs => Err("the GPU driver does not respond".to_owned()),

@@ -183,15 +183,13 @@ async fn report_checks(shared: &Shared, repair: u64) -> bool {
     if shared.is_resetting_gpus() {
         return false;
     }
-    let mut results = check_all(shared, &shared.settings()).await;
-    let (of_machine, machine_facts) = match &shared.machine {
-        Some(machine) => machine.report(shared, repair).await,
-        None => Default::default(),
-    };
-    results.extend(of_machine);
-    let notices = shared.notice_set();
-    let is_empty = results.is_empty() && notices.is_none();
-    let request = ReportHealthRequest { results, notices, machine_facts, ..Default::default() };
+    let results = check_all(shared, &shared.settings()).await;
+    let mut request = ReportHealthRequest { results, ..Default::default() };
+    if let Some(machine) = &shared.machine {
+        machine.add_to_report(shared, repair, &mut request).await;
+    }
+    request.notices = shared.notice_set();
+    let is_empty = request.results.is_empty() && request.notices.is_none();
     if is_empty || shared.repeated_reports.skips(&request, shared.outage.is_ongoing()) {
         return false;
     }

@@ -178,11 +178,13 @@ impl Agent {
         {
             config.labels.insert(EVIDENCE_LABEL.to_owned(), recorder.label().to_owned());
         }
+        let sys_dir = sys.map(PathBuf::from);
         let origin = (clock.wall_ms(), clock.now());
         let machine = machine.map(|options| Monitor::new(options, Arc::clone(&spawner), origin));
         let source = Arc::clone(&config.gpus);
         let probe =
             GpuProbe::start(source, clock.clone(), &*spawner).map_err(AgentError::Thread)?;
+        let probe = probe.with_bus(sys_dir, config.expected_gpus);
         let gpus = Arc::new(GpuMap::default());
         let outbox = Arc::new(Outbox::open(claim, config.outbox, &clock, &*spawner)?);
         let kernel_log = match config.kernel_log.clone() {

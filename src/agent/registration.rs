@@ -1,7 +1,7 @@
 use std::{sync::atomic::Ordering, time::Duration};
 
 use navarch_client::{Answer, Backoff, CallError, CallOptions, rpc::RegisterNode};
-use navarch_fleet::{REPAIR_WAIT_LABEL, limits::MAX_LABELS};
+use navarch_fleet::{REPAIR_WAIT_LABEL, UNREAD_GPUS_LABEL, limits::MAX_LABELS};
 use navarch_host::Instant;
 use navarch_proto::api::{GpuInfo, NodeMetadata, RegisterNodeRequest, RegisterNodeResponse};
 use thiserror::Error;
@@ -42,6 +42,7 @@ enum Failure {
 pub(super) struct Registered {
     gpus: Vec<GpuInfo>,
     repair_wait: Option<String>,
+    unread_gpus: Option<usize>,
 }
 
 /// Registers the node for the first time; returns early when the agent stops.
@@ -89,11 +90,13 @@ pub(super) async fn keep(shared: &Shared, mut registered: Registered) {
 }
 
 /// Waits until the last registration is outdated: a slow-starting or possibly upgraded driver now
-/// lists the GPUs, or the error that blocks a repair has changed.
+/// lists the GPUs, or the unread GPUs or the error that blocks a repair have changed.
 async fn until_outdated(shared: &Shared, registered: &Registered) {
     loop {
         shared.clock.sleep(COMPARE_EVERY.max(shared.least_local_interval)).await;
-        if shared.repair_wait() != registered.repair_wait {
+        if shared.repair_wait() != registered.repair_wait
+            || shared.probe.usable_unread() != registered.unread_gpus
+        {
             return;
         }
         if (registered.gpus.is_empty() || shared.may_have_new_driver.load(Ordering::Acquire))
@@ -159,7 +162,11 @@ async fn register(shared: &Shared, known_gpus: &[GpuInfo]) -> Result<Registered,
     } else {
         with_current_driver(shared, known_gpus).await
     };
-    let registered = Registered { gpus, repair_wait: shared.repair_wait() };
+    let registered = Registered {
+        gpus,
+        repair_wait: shared.repair_wait(),
+        unread_gpus: shared.probe.usable_unread(),
+    };
     let request = request(shared, &registered).await;
     let options = CallOptions::within(CALL_TIMEOUT);
     let credential = &shared.credential;
@@ -242,6 +249,9 @@ async fn with_current_driver(shared: &Shared, gpus: &[GpuInfo]) -> Vec<GpuInfo> 
 async fn request(shared: &Shared, registered: &Registered) -> RegisterNodeRequest {
     let config = &shared.config;
     let mut labels = config.all_labels();
+    if let Some(count) = registered.unread_gpus.filter(|_| labels.len() < MAX_LABELS) {
+        labels.insert(UNREAD_GPUS_LABEL.to_owned(), count.to_string());
+    }
     if let Some(reason) = registered.repair_wait.as_ref().filter(|_| labels.len() < MAX_LABELS) {
         labels.insert(REPAIR_WAIT_LABEL.to_owned(), reason.chars().take(200).collect());
     }

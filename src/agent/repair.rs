@@ -224,7 +224,15 @@ pub(super) fn has(command: &NodeCommand, name: &str, value: &str) -> bool {
 
 /// Returns whether the driver is not running and nothing indicates that the machine has GPUs.
 pub(super) fn has_no_gpus(shared: &Shared, command: &NodeCommand) -> bool {
+    expects_no_driver(shared, command) && shared.probe.unread().is_none()
+}
+
+/// Returns whether the driver is not running, and no GPU is expected of it.
+fn expects_no_driver(shared: &Shared, command: &NodeCommand) -> bool {
     let Some(fault) = shared.probe.source().driver_fault() else { return false };
+    if shared.probe.bus().needs_no_driver() {
+        return true;
+    }
     let by_group = shared.settings().expected_gpus.max(gpus(command, "expected_gpus"));
     let expected = match fault.kind {
         // If the driver library is not installed, the provider's GPU count is ignored, because the
@@ -267,8 +275,11 @@ async fn wait_for_gpus(shared: &Shared, command: &NodeCommand) -> Result<String,
     loop {
         let sample = shared.probe.sample().await;
         let problem = match &sample {
-            Err(error) if has_no_gpus(shared, command) => {
-                return Ok(format!("no GPUs are expected ({error})"));
+            Err(error) if expects_no_driver(shared, command) => {
+                return Ok(match shared.probe.unread() {
+                    Some(gpus) => format!("the GPUs were not checked ({})", gpus.reason),
+                    None => format!("no GPUs are expected ({error})"),
+                });
             }
             Ok(found) => {
                 // A GPU query that succeeds but finds no GPUs can only come from a simulated GPU

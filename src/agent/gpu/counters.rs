@@ -66,6 +66,13 @@ impl Counters {
         Some(SavedCounters { boot: self.boot.clone(), gpus: gpus.collect() })
     }
 
+    /// Returns events for the memory errors that a GPU has had since its driver was loaded.
+    pub(crate) fn earlier_errors(reading: &GpuReading) -> Vec<HealthEvent> {
+        let mut counters = Self::default();
+        counters.read(&GpuReading { corrected: Some(0), uncorrected: Some(0), ..reading.clone() });
+        counters.read(reading)
+    }
+
     /// Returns events for the changes since the GPU's previous reading, which may predate an agent
     /// restart. A GPU's first reading only sets the baseline for its error counters.
     pub(crate) fn read(&mut self, reading: &GpuReading) -> Vec<HealthEvent> {

@@ -39,7 +39,7 @@ pub struct GpuReading {
 impl GpuEvents {
     /// Buffers an event. If the buffer is full, drops and counts the oldest of the least severe
     /// events.
-    pub(super) fn add_event(&mut self, event: HealthEvent) {
+    pub(crate) fn add_event(&mut self, event: HealthEvent) {
         self.events.push(event);
         if self.events.len() <= MAX_EVENTS {
             return;

@@ -12,10 +12,12 @@
 //! | `counters` | Derives events from error counters and temperatures |
 //! | [`FakeGpus`] | Simulated GPUs with plausible metrics |
 //! | [`NoGpus`] | A source without GPUs |
+//! | `bus` | Counts the GPUs on the PCI bus, including those that NVML does not list |
 //! | `pci` | Maps PCI addresses to GPUs |
 //! | `repair_state` | The recovery actions that GPUs request |
 //! | `probe` | Queries a source on a dedicated thread, because the driver may hang |
 
+mod bus;
 mod counters;
 mod driver_files;
 mod events;

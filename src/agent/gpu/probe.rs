@@ -1,17 +1,23 @@
 use std::{
     io,
+    path::PathBuf,
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
 
-use navarch_host::{Clock, Instant, Spawner};
+use navarch_host::{Clock, Instant, Spawner, lock};
 use navarch_proto::api::{GpuInfo, GpuMetrics};
 use tokio::sync::{mpsc, oneshot};
 
-use super::{GpuError, GpuLinks, GpuSource};
+use super::{
+    DriverFaultKind, GpuError, GpuLinks, GpuSource,
+    bus::{BusGpus, UnreadGpus},
+};
 
 /// Timeout for one GPU driver query. A hung driver never responds.
 const LIMIT: Duration = Duration::from_secs(5);
+/// How long a reading of the PCI bus is reused.
+const BUS_LASTS: Duration = Duration::from_secs(30);
 
 type GpuQuery = Box<dyn FnOnce(&dyn GpuSource) + Send>;
 
@@ -24,6 +30,12 @@ pub(crate) struct GpuProbe {
     thread: Option<mpsc::Sender<GpuQuery>>,
     /// When GPU metric queries began to time out. `None` if the latest query did not time out.
     hung_since: Mutex<Option<Instant>>,
+    /// The number of GPUs in the latest sample, or why it failed.
+    sampled: Mutex<Result<usize, GpuError>>,
+    /// The number of GPUs that the driver last listed.
+    listed: Mutex<Option<usize>>,
+    sys_dir: Option<PathBuf>,
+    bus: Mutex<Option<(Instant, BusGpus)>>,
 }
 
 impl GpuProbe {
@@ -44,7 +56,50 @@ impl GpuProbe {
             spawner.thread("gpu probe", Box::new(body))?;
             thread = Some(sender);
         }
-        Ok(Self { source, clock, thread, hung_since: Mutex::new(None) })
+        Ok(Self {
+            source,
+            clock,
+            thread,
+            hung_since: Mutex::new(None),
+            sampled: Mutex::new(Ok(0)),
+            listed: Mutex::new(None),
+            sys_dir: None,
+            bus: Mutex::new(None),
+        })
+    }
+
+    /// Compares the source's GPUs with the PCI bus in `sys_dir`, unless the operator expects none.
+    pub(crate) fn with_bus(self, sys_dir: Option<PathBuf>, expected: Option<usize>) -> Self {
+        Self { sys_dir: sys_dir.filter(|_| expected != Some(0)), ..self }
+    }
+
+    pub(crate) fn bus(&self) -> BusGpus {
+        let Some(sys) = &self.sys_dir else { return BusGpus::default() };
+        let (mut bus, now) = (lock(&self.bus), self.clock.now());
+        bus.take_if(|(at, _)| now.since(*at) >= BUS_LASTS);
+        bus.get_or_insert_with(|| (now, BusGpus::read(sys))).1
+    }
+
+    /// Returns the GPUs that the bus shows and the source does not list.
+    pub(crate) fn unread(&self) -> Option<UnreadGpus> {
+        let listed = self.source.driver_fault().map(|_| 0).or(*lock(&self.listed));
+        self.bus().unread(listed)
+    }
+
+    /// Returns the number of unread GPUs, unless they can start no work because their driver fails.
+    pub(crate) fn usable_unread(&self) -> Option<usize> {
+        let fault = self.source.driver_fault();
+        let has_failed = fault.is_some_and(|fault| fault.kind != DriverFaultKind::NotInstalled);
+        self.unread().filter(|_| !has_failed || self.bus().has_foreign()).map(|gpus| gpus.count)
+    }
+
+    pub(crate) fn last_sample(&self) -> Result<usize, GpuError> {
+        lock(&self.sampled).clone()
+    }
+
+    /// Fails if some GPUs are unread, because the others do not show that the machine is idle.
+    fn require_all_read(&self) -> Result<(), GpuError> {
+        self.unread().map_or(Ok(()), |gpus| Err(GpuError(gpus.reason)))
     }
 
     pub(crate) fn source(&self) -> &dyn GpuSource {
@@ -53,7 +108,8 @@ impl GpuProbe {
 
     /// Returns the GPU inventory for registration.
     pub(crate) async fn describe(&self) -> Result<Vec<GpuInfo>, GpuError> {
-        self.run_query(|source| source.describe()).await
+        let gpus = self.run_query(|source| source.describe()).await;
+        gpus.inspect(|gpus| *lock(&self.listed) = Some(gpus.len()))
     }
 
     /// Returns the current metrics of all GPUs.
@@ -61,7 +117,9 @@ impl GpuProbe {
         let answer = self.try_query(|source| source.sample()).await;
         let mut hung_since = self.hung_since.lock().unwrap_or_else(PoisonError::into_inner);
         *hung_since = answer.is_none().then(|| hung_since.unwrap_or(self.clock.now()));
-        answer.unwrap_or_else(timed_out)
+        let gpus = answer.unwrap_or_else(timed_out);
+        *lock(&self.sampled) = gpus.as_ref().map(Vec::len).map_err(GpuError::clone);
+        gpus.inspect(|gpus| *lock(&self.listed) = Some(gpus.len()))
     }
 
     /// Returns how long GPU metric queries have been timing out, or `None` if the latest query did
@@ -73,15 +131,22 @@ impl GpuProbe {
 
     /// Returns the number of processes that use the GPUs.
     pub(crate) async fn processes(&self) -> Result<u32, GpuError> {
-        self.run_query(|source| source.processes()).await
+        match self.run_query(|source| source.processes()).await? {
+            0 => self.require_all_read().map(|()| 0),
+            count => Ok(count),
+        }
     }
 
     /// Returns the processes that the driver lists, or `None` if no process uses the GPUs.
     pub(crate) async fn users(
         &self,
     ) -> Result<Option<Vec<navarch_proto::api::GpuProcess>>, GpuError> {
-        self.run_query(|source| Ok((source.processes()? > 0).then(|| source.list_processes())))
-            .await
+        let users =
+            self.run_query(|source| Ok((source.processes()? > 0).then(|| source.list_processes())));
+        match users.await? {
+            None => self.require_all_read().map(|()| None),
+            users => Ok(users),
+        }
     }
 
     /// Returns the NVLink state of all GPUs.

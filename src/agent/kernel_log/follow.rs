@@ -195,50 +195,10 @@ impl Follower {
     }
 
     fn event(&self, fault: Fault, event_id: String, line: &Line) -> HealthEvent {
-        let at = |address| self.gpus.at(address).unwrap_or((-1, String::new()));
-        let base = match fault {
-            Fault::Xid(xid) => {
-                let (gpu_index, gpu_uuid) = at(xid.address);
-                HealthEvent {
-                    gpu_index,
-                    gpu_uuid,
-                    event_type: HealthEventType::Xid.into(),
-                    metrics: [("xid_code".to_owned(), xid.code.to_string())].into(),
-                    message: format!("XID {}: {}", xid.code, xid.detail),
-                    ..HealthEvent::default()
-                }
-            }
-            Fault::NotStarted { address, detail } => {
-                let (gpu_index, gpu_uuid) = at(address);
-                HealthEvent {
-                    gpu_index,
-                    gpu_uuid,
-                    event_type: HealthEventType::DriverError.into(),
-                    metrics: [("gpu_lost".to_owned(), true.to_string())].into(),
-                    message: detail,
-                    ..HealthEvent::default()
-                }
-            }
-            Fault::Switch { code, fatal, detail, .. } => HealthEvent {
-                gpu_index: -1,
-                system: HealthWatchSystem::Nvswitch.into(),
-                event_type: HealthEventType::Nvlink.into(),
-                metrics: [
-                    ("sxid_code".to_owned(), code.to_string()),
-                    ("fatal".to_owned(), fatal.to_string()),
-                ]
-                .into(),
-                message: format!("SXid {code}: {detail}"),
-                ..HealthEvent::default()
-            },
-        };
+        let base = event_of(fault, &self.gpus);
         tracing::warn!(gpu = base.gpu_index, base.message, "fault found in the kernel log");
-        let system = match base.system() {
-            HealthWatchSystem::Unknown => HealthWatchSystem::Driver,
-            known => known,
-        };
         let timestamp = Some(from_unix_ms(self.wall_ms(line)));
-        HealthEvent { timestamp, system: system.into(), event_id, ..base }
+        HealthEvent { timestamp, event_id, ..base }
     }
 
     /// Returns the wall-clock time at which a line was written. Kernel timestamps count from boot
@@ -266,6 +226,52 @@ impl Follower {
         }
         *status = watch;
     }
+}
+
+/// Converts a fault to an event without a time or an ID.
+pub(super) fn event_of(fault: Fault, gpus: &GpuMap) -> HealthEvent {
+    let at = |address| gpus.at(address).unwrap_or((-1, String::new()));
+    let base = match fault {
+        Fault::Xid(xid) => {
+            let (gpu_index, gpu_uuid) = at(xid.address);
+            HealthEvent {
+                gpu_index,
+                gpu_uuid,
+                event_type: HealthEventType::Xid.into(),
+                metrics: [("xid_code".to_owned(), xid.code.to_string())].into(),
+                message: format!("XID {}: {}", xid.code, xid.detail),
+                ..HealthEvent::default()
+            }
+        }
+        Fault::NotStarted { address, detail } => {
+            let (gpu_index, gpu_uuid) = at(address);
+            HealthEvent {
+                gpu_index,
+                gpu_uuid,
+                event_type: HealthEventType::DriverError.into(),
+                metrics: [("gpu_lost".to_owned(), true.to_string())].into(),
+                message: detail,
+                ..HealthEvent::default()
+            }
+        }
+        Fault::Switch { code, fatal, detail, .. } => HealthEvent {
+            gpu_index: -1,
+            system: HealthWatchSystem::Nvswitch.into(),
+            event_type: HealthEventType::Nvlink.into(),
+            metrics: [
+                ("sxid_code".to_owned(), code.to_string()),
+                ("fatal".to_owned(), fatal.to_string()),
+            ]
+            .into(),
+            message: format!("SXid {code}: {detail}"),
+            ..HealthEvent::default()
+        },
+    };
+    let system = match base.system() {
+        HealthWatchSystem::Unknown => HealthWatchSystem::Driver,
+        known => known,
+    };
+    HealthEvent { system: system.into(), ..base }
 }
 
 /// Derives an event ID from a log position, so that rereading a line yields the same ID.

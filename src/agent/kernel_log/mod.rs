@@ -7,6 +7,7 @@
 //! | `reader` | Reads `/dev/kmsg` or a log file from a saved position |
 //! | [`LogTail`] (`tail`) | Hands new lines to the checks of the machine |
 //! | `recent` | Reads the latest lines about the hardware, as evidence |
+//! | `earlier` | Reads the GPU faults of this boot, for a one-time check |
 //! | `line` | Parses one log record |
 //! | `fault` | Recognizes and deduplicates fault messages |
 //! | `burst`, `stamp` | Groups the lines of one fault by their timestamps |
@@ -15,6 +16,7 @@
 mod burst;
 #[cfg(test)]
 mod burst_test;
+mod earlier;
 mod fault;
 mod follow;
 mod line;
@@ -24,6 +26,7 @@ mod stamp;
 mod tail;
 mod xid;
 
+pub(super) use earlier::earlier_events;
 pub(super) use follow::{KernelLog, LogOptions, LogWatch};
 pub(super) use recent::hardware_lines;
 pub(super) use tail::LogTail;

@@ -2,7 +2,8 @@
 
 use std::{collections::VecDeque, io, path::Path};
 
-use super::reader::Reader;
+use super::{line::Line, reader::Reader};
+use crate::outbox::Position;
 
 /// Texts in the lines of the GPU and NVSwitch drivers, PCIe, network adapters and memory.
 const MARKERS: [&str; 8] = [
@@ -23,29 +24,39 @@ const MAX_POLLS: usize = 2_000;
 const MAX_LINES: usize = 2_000;
 const MAX_LINE_BYTES: usize = 1_024;
 
-/// Returns the latest hardware lines of this boot, oldest first. This function blocks.
-pub(crate) fn hardware_lines(path: &Path, proc_dir: &Path) -> io::Result<Vec<String>> {
+/// Calls `take` with each of the latest lines of this boot, oldest first.
+pub(super) fn read_recent(
+    path: &Path,
+    proc_dir: &Path,
+    mut take: impl FnMut(Position, Line),
+) -> io::Result<()> {
     let mut reader = Reader::open_recent(path, proc_dir, MAX_FILE_BYTES)?;
-    // XIDs are kept apart, because a broken GPU floods the log with other lines.
-    let (mut xids, mut others) = (VecDeque::new(), VecDeque::new());
     for _ in 0..MAX_POLLS {
         let records = reader.poll()?;
-        for (position, line) in records.lines {
-            let text = &line.text[..line.text.floor_char_boundary(MAX_LINE_BYTES)];
-            if !line.from_kernel || !MARKERS.iter().any(|marker| text.contains(marker)) {
-                continue;
-            }
-            let time = line.at_us.map(|us| format!("[{}.{:06}] ", us / 1_000_000, us % 1_000_000));
-            let kept = if text.contains("Xid (") { &mut xids } else { &mut others };
-            kept.push_back((position.next, time.unwrap_or_default() + text));
-            if kept.len() > MAX_LINES {
-                kept.pop_front();
-            }
-        }
+        records.lines.into_iter().for_each(|(position, line)| take(position, line));
         if !records.more {
             break;
         }
     }
+    Ok(())
+}
+
+/// Returns the latest hardware lines of this boot, oldest first. This function blocks.
+pub(crate) fn hardware_lines(path: &Path, proc_dir: &Path) -> io::Result<Vec<String>> {
+    // XIDs are kept apart, because a broken GPU floods the log with other lines.
+    let (mut xids, mut others) = (VecDeque::new(), VecDeque::new());
+    read_recent(path, proc_dir, |position, line| {
+        let text = &line.text[..line.text.floor_char_boundary(MAX_LINE_BYTES)];
+        if !line.from_kernel || !MARKERS.iter().any(|marker| text.contains(marker)) {
+            return;
+        }
+        let time = line.at_us.map(|us| format!("[{}.{:06}] ", us / 1_000_000, us % 1_000_000));
+        let kept = if text.contains("Xid (") { &mut xids } else { &mut others };
+        kept.push_back((position.next, time.unwrap_or_default() + text));
+        if kept.len() > MAX_LINES {
+            kept.pop_front();
+        }
+    })?;
     let mut lines: Vec<_> = xids.into_iter().chain(others).collect();
     lines.sort();
     Ok(lines.into_iter().map(|(_, text)| text).collect())

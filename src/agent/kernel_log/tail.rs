@@ -1,6 +1,7 @@
 //! Passes new kernel log lines to the machine checks.
 
 use std::{
+    io,
     os::unix::fs::FileTypeExt as _,
     path::{Path, PathBuf},
 };
@@ -11,8 +12,7 @@ use crate::outbox::Position;
 /// The maximum number of polls per read, so that a flood of log lines does not delay other checks.
 const MAX_POLLS: usize = 256;
 
-/// A kernel log reader for the machine checks, independent of the thread that watches for XIDs. It
-/// ignores read errors, because that thread already reports them.
+/// A kernel log reader for the machine checks, independent of the thread that watches for XIDs.
 pub(crate) struct LogTail {
     path: PathBuf,
     proc_dir: PathBuf,
@@ -33,26 +33,43 @@ impl LogTail {
     }
 
     /// Calls `take` with each line that the kernel has written since the last call.
-    pub(crate) fn read(&mut self, mut take: impl FnMut(&str)) {
-        // Open only regular files and character devices, because opening a named pipe would block.
-        let is_log = || {
-            self.path.metadata().is_ok_and(|one| one.is_file() || one.file_type().is_char_device())
-        };
-        if self.reader.is_none() && is_log() {
-            self.reader = Reader::open(&self.path, &self.proc_dir, self.position.as_ref()).ok();
-        }
-        for _ in 0..MAX_POLLS {
-            let Some(reader) = &mut self.reader else { return };
-            let Ok(poll) = reader.poll() else {
-                self.reader = None;
-                return;
+    ///
+    /// # Errors
+    /// Returns why the log cannot be read, and the remedy if one is known.
+    pub(crate) fn read(&mut self, take: impl FnMut(&str)) -> Result<(), String> {
+        self.try_read(take).map_err(|error| {
+            self.reader = None;
+            let remedy = match error.kind() {
+                io::ErrorKind::PermissionDenied => {
+                    "; run as root, or with CAP_SYSLOG and access to it"
+                }
+                _ => "",
             };
+            format!("{}: {error}{remedy}", self.path.display())
+        })
+    }
+
+    fn open(&self) -> io::Result<Reader> {
+        // Opening a named pipe would block.
+        let kind = self.path.metadata()?.file_type();
+        if !kind.is_file() && !kind.is_char_device() {
+            return Err(io::Error::other("it is neither a file nor a device; check --kmsg"));
+        }
+        Reader::open(&self.path, &self.proc_dir, self.position.as_ref())
+    }
+
+    fn try_read(&mut self, mut take: impl FnMut(&str)) -> io::Result<()> {
+        let reader = self.reader.take().map_or_else(|| self.open(), Ok)?;
+        let reader = self.reader.insert(reader);
+        for _ in 0..MAX_POLLS {
+            let poll = reader.poll()?;
             self.position = Some(reader.position().clone());
             let lines = poll.lines.iter().filter(|(_, line)| line.from_kernel);
             lines.for_each(|(_, line)| take(&line.text));
             if !poll.more {
-                return;
+                break;
             }
         }
+        Ok(())
     }
 }

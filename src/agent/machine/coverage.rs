@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use navarch_agent_protocol::machine_checks::Action;
 use navarch_fleet::CoverageState;
+use navarch_proto::api::SourceCoverage;
 
 use super::scan::Scan;
 
@@ -15,6 +16,9 @@ pub(super) struct Source {
     pub(super) checks: &'static [&'static str],
 }
 
+pub(super) const KERNEL_LOG: Source = Source { name: "kernel-log", checks: &[] };
+pub(super) const SYSFS: Source = Source { name: "sysfs", checks: &[] };
+
 /// The state of each source and the reason for it, by name.
 #[derive(Clone, Default)]
 pub(super) struct Coverage(BTreeMap<&'static str, (CoverageState, String)>);
@@ -25,6 +29,14 @@ impl Coverage {
         if self.0.get(source).is_none_or(|(known, _)| *known < state) {
             self.0.insert(source, (state, reason.to_owned()));
         }
+    }
+
+    pub(super) fn is_watched(&self, source: Source) -> bool {
+        self.0.get(source.name).is_some_and(|(state, _)| *state == CoverageState::Watched)
+    }
+
+    pub(super) fn to_messages(&self) -> Vec<SourceCoverage> {
+        self.0.iter().map(|(source, (state, reason))| state.of(source, reason)).collect()
     }
 }
 
@@ -40,6 +52,10 @@ impl Scan<'_> {
     /// Records a blind spot. `reason` is replicated, so it should contain no changing value.
     pub(super) fn unreadable(&mut self, source: Source, reason: &str) {
         self.cover(source, CoverageState::Unreadable, reason);
+    }
+
+    pub(super) fn turned_off(&mut self, source: Source, reason: &str) {
+        self.cover(source, CoverageState::Off, reason);
     }
 
     fn cover(&mut self, source: Source, state: CoverageState, reason: &str) {

@@ -14,6 +14,7 @@ use prost::Message as _;
 use super::{
     auxiliary_cards,
     cards::{self, Card},
+    coverage::{Coverage, KERNEL_LOG, SYSFS},
     files::Files,
     gpus, log_messages,
     memory::Memory,
@@ -79,6 +80,8 @@ pub(super) struct Inspector {
     last_read: [Vec<PathBuf>; 2],
     slow_findings: Vec<Finding>,
     facts: Facts,
+    /// The coverage of the last full inspection.
+    pub(super) coverage: Coverage,
 }
 
 /// Loads the saved state. Returns `None` if it is missing or invalid, and scans then rebuild it.
@@ -88,6 +91,42 @@ fn load(path: &Path) -> Option<Memory> {
         tracing::warn!(path = %path.display(), %error, "ignoring the invalid state file of the machine checks");
     };
     serde_json::from_slice(&bytes).inspect_err(unusable).ok()
+}
+
+/// Returns `sys`, unless it is empty. Otherwise every device would appear to be
+/// missing in a container that lost its sysfs mount.
+fn usable_sysfs<'a>(scan: &mut Scan<'_>, sys: Option<&'a Path>) -> Option<&'a Path> {
+    let Some(sys) = sys else {
+        scan.turned_off(SYSFS, "--sys-dir is none");
+        return None;
+    };
+    let why = match scan.files.names(sys) {
+        Ok(names) if names.is_empty() => "--sys-dir is empty or missing".to_owned(),
+        Ok(_) => {
+            scan.watched(SYSFS);
+            return Some(sys);
+        }
+        Err(why) => {
+            scan.unreadable(SYSFS, &format!("cannot list {}: {why}", sys.display()));
+            return Some(sys);
+        }
+    };
+    scan.unreadable(SYSFS, &why);
+    let has_parts = !scan.memory.ports.is_empty() || !scan.memory.drives.is_empty();
+    if has_parts || scan.configured().is_some() || scan.settings.majority.is_some() {
+        scan.note_unknown(&SYSFS_CHECKS, &why);
+    }
+    None
+}
+
+fn read_log(scan: &mut Scan<'_>, log: Option<&mut LogTail>, paths: &Paths, mounts: &[Mount]) {
+    let Some(log) = log else { return scan.turned_off(KERNEL_LOG, "--kmsg is none") };
+    let sys = paths.sys_dir.as_deref().unwrap_or(Path::new("/sys"));
+    match log.read(|line| log_messages::read(scan, sys, mounts, line)) {
+        Ok(()) => scan.watched(KERNEL_LOG),
+        Err(why) => scan.unreadable(KERNEL_LOG, &why),
+    }
+    scan.memory.log_position = log.position();
 }
 
 impl Inspector {
@@ -113,6 +152,7 @@ impl Inspector {
             last_read: Default::default(),
             slow_findings: Vec::new(),
             facts: Facts::new(),
+            coverage: Coverage::default(),
         }
     }
 
@@ -167,16 +207,8 @@ impl Inspector {
         };
         let (mut drives, mounts): (_, Vec<Mount>) =
             (Vec::new(), mounts::check(&mut scan, sys.is_some()));
-        // Report an empty sysfs as unknown. Otherwise every device would appear to be missing in a
-        // container that lost its sysfs mount.
-        let is_gone = sys.is_some_and(|sys| scan.files.names(sys).is_ok_and(|all| all.is_empty()));
-        let has_parts = !scan.memory.ports.is_empty() || !scan.memory.drives.is_empty();
-        let expects = scan.configured().is_some() || scan.settings.majority.is_some();
-        if is_gone && (has_parts || expects) {
-            scan.note_unknown(&SYSFS_CHECKS, "--sys-dir is empty or missing");
-        }
         let watches_root = sys.is_some();
-        let sys = sys.filter(|_| !is_gone);
+        let sys = usable_sysfs(&mut scan, sys);
         if let Some(sys) = sys {
             match cards::list(
                 &mut scan,
@@ -197,11 +229,7 @@ impl Inspector {
             }
             drives = nvme::check(&mut scan, sys, (&mut self.drives, round.gpus.is_some()));
         }
-        if let Some(log) = &mut self.log {
-            let sys = paths.sys_dir.as_deref().unwrap_or(Path::new("/sys"));
-            log.read(|line| log_messages::read(&mut scan, sys, &mounts, line));
-            scan.memory.log_position = log.position();
-        }
+        read_log(&mut scan, self.log.as_mut(), paths, &mounts);
         let findings = std::mem::take(&mut scan.findings);
         let Some(links) = &round.gpus else { return findings };
         match links {
@@ -216,14 +244,12 @@ impl Inspector {
             port_addresses::check(&mut scan, sys, cards);
             port_counters::check(&mut scan, sys, cards);
             pci::check(&mut scan, sys, &mut self.pci, (cards, links));
-            // A one-time inspection also reports memory errors since boot, because it may have no
-            // earlier counter reading to compare with.
-            ram::check(&mut scan, sys, !round.waits);
+            ram::check(&mut scan, sys);
         }
         mounts::check_space(&mut scan, &mounts, watches_root);
         sensors::check(&mut scan, sys, &self.bmc);
         versions::check(&mut scan, sys, (cards, &drives, links), &mut self.facts);
-        self.slow_findings = scan.findings;
+        (self.slow_findings, self.coverage) = (scan.findings, scan.coverage);
         findings
     }
 

@@ -3,7 +3,7 @@
 //! | Module | Purpose |
 //! |---|---|
 //! | `monitor` | Runs the checks periodically, with settings from the control plane |
-//! | [`check_once`] (`once`) | Runs the checks once, without a control plane |
+//! | [`check_once`] (`once`, `gpus_once`) | Runs the checks once, without a control plane |
 //! | `inspector` | Runs the scans, and persists their state |
 //! | `scan`, `files` | A scan's inputs and observations, and file reads with a timeout |
 //! | `memory`, `tally` | State collected since boot, and recent increases of error counters |
@@ -11,6 +11,7 @@
 //! | `gpus`, `gpu_fabric`, `pci`, `pci_links` | NVLink and PCIe |
 //! | `ram`, `nvme`, `mounts`, `log_messages`, `versions` | The other scans |
 //! | `sensors` | Fans and power supplies, through hwmon and the BMC |
+//! | `coverage`, `gpu_coverage`, `settled_coverage` | Which sources the checks can read |
 //! | `results` | Turns observations into check results, applying the configured delays |
 //! | `custom`, `escapes` | Runs custom checks, and strips terminal escapes from their output |
 
@@ -22,8 +23,10 @@ mod escapes;
 mod files;
 #[cfg(test)]
 mod fuzz_test;
+mod gpu_coverage;
 mod gpu_fabric;
 mod gpus;
+mod gpus_once;
 mod inspector;
 mod lent_ports;
 #[cfg(test)]
@@ -47,6 +50,7 @@ mod ram;
 mod results;
 mod scan;
 mod sensors;
+mod settled_coverage;
 mod tally;
 #[cfg(test)]
 mod tests;

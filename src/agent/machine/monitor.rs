@@ -11,13 +11,17 @@ use navarch_client::{CallOptions, rpc::GetMachineChecks};
 use navarch_host::{Instant, Spawner};
 use navarch_proto::api::{
     GetMachineChecksRequest, GetMachineChecksResponse, HealthCheckResult, HealthStatus,
+    ReportHealthRequest,
 };
 
 use super::{
-    MachineOptions, custom,
+    MachineOptions,
+    coverage::Coverage,
+    custom, gpu_coverage,
     inspector::{Inspector, Paths, Round, SCAN_MS, SLOW_SCAN_MS},
     scan::{BOOT_GRACE, Finding, State, rule},
     sensors::{Readout, bmc},
+    settled_coverage::SettledCoverage,
     versions::Facts,
 };
 use crate::{AgentConfig, gpu::GpuError, jitter::jittered, shared::Shared, system::uptime};
@@ -45,6 +49,8 @@ struct Latest {
     results: Vec<HealthCheckResult>,
     facts: Facts,
     bmc: Readout,
+    coverage: Coverage,
+    settled: SettledCoverage,
     /// The last result of each custom check, with the sequence number of the repair that preceded
     /// it.
     custom: BTreeMap<String, (u64, Finding)>,
@@ -106,26 +112,31 @@ impl Monitor {
         std::mem::replace(&mut self.latest().digest, digest) != digest
     }
 
-    /// Returns the check results and the machine's versions and device counts, for a health report
-    /// that follows repair number `repair`.
-    pub(crate) async fn report(
+    /// Adds the check results, the machine facts and the coverage to a health report that follows
+    /// repair number `repair`.
+    pub(crate) async fn add_to_report(
         &self,
         shared: &Shared,
         repair: u64,
-    ) -> (Vec<HealthCheckResult>, Facts) {
+        report: &mut ReportHealthRequest,
+    ) {
         if self.latest().digest == 0 {
-            return Default::default();
+            return;
         }
         let has_new_settings = self.fetch_settings(shared).await;
         if has_new_settings || self.latest().inspected.is_none_or(|(known, _)| known != repair) {
             self.inspect(shared, true).await;
         }
-        let latest = self.latest();
+        let mut latest = self.latest();
         // Always report one passing result, so that the control plane can clear earlier machine
         // check failures even if no check is enabled.
         let summary = result("machine", "", HealthStatus::Healthy, "the machine was inspected");
         let problems = latest.results.iter().filter(|one| one.status() != HealthStatus::Healthy);
-        (problems.cloned().chain([summary]).collect(), latest.facts.clone())
+        report.results.extend(problems.cloned().chain([summary]));
+        report.machine_facts.clone_from(&latest.facts);
+        let mut coverage = latest.coverage.clone();
+        gpu_coverage::note(&mut coverage, &shared.probe, &shared.config);
+        report.coverage = latest.settled.next(coverage.to_messages());
     }
 
     /// Fetches the check settings from the control plane if the local copy is outdated, and returns
@@ -211,6 +222,7 @@ impl Monitor {
         let Ok((inspector, (results, facts))) = done.await else { return };
         let mut latest = self.latest();
         latest.settings.get_or_insert_with(|| inspector.settings.clone());
+        latest.coverage = inspector.coverage.clone();
         *slot = Some(inspector);
         if is_slow {
             latest.inspected = Some((repair, now_ms));

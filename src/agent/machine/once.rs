@@ -2,21 +2,25 @@
 
 use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
 
-use navarch_agent_protocol::machine_checks::{Action, problem, result};
+use navarch_agent_protocol::machine_checks::Action;
 use navarch_host::{Clock, Spawner};
 use navarch_proto::api::{
-    GetMachineChecksResponse, HealthCheckResult, HealthStatus, MachineChecks,
+    GetMachineChecksResponse, HealthCheckResult, HealthEvent, HealthStatus, MachineChecks,
+    SourceCoverage,
 };
 
 use super::{
-    MachineOptions, custom,
+    MachineOptions,
+    coverage::KERNEL_LOG,
+    custom, gpus_once,
     inspector::{Inspector, Paths, Round},
     scan::{Finding, rule},
     sensors::bmc,
 };
 use crate::{
     AgentConfig,
-    gpu::{DriverFaultKind, GpuProbe},
+    gpu::{GpuMap, GpuProbe},
+    kernel_log::earlier_events,
 };
 
 /// The state file for one-time checks. A running agent uses a different name, so that both can
@@ -26,19 +30,25 @@ const STATE_FILE: &str = "machine-check.json";
 const READINGS: usize = 3;
 
 /// The results of running the machine checks once.
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 #[non_exhaustive]
 pub struct MachineReport {
     /// One result per check and component, such as a port or a drive.
     pub results: Vec<HealthCheckResult>,
     /// The machine's software and firmware versions, and its counts of working devices.
     pub facts: BTreeMap<String, String>,
+    /// The sources that could and could not be read.
+    pub coverage: Vec<SourceCoverage>,
+    /// Events for the present state of the GPUs. A health policy decides which are faults.
+    pub events: Vec<HealthEvent>,
+    /// Events from earlier in this boot, whose causes may have been repaired since.
+    pub earlier_events: Vec<HealthEvent>,
 }
 
 /// Inspects the machine once. Only the GPU settings and the paths in `config` are used.
 ///
 /// # Errors
-/// Fails if a thread cannot be started.
+/// Fails if a thread cannot be started, or the kernel log fails while it is read.
 pub async fn check_once(
     config: &AgentConfig,
     options: &MachineOptions,
@@ -47,6 +57,7 @@ pub async fn check_once(
 ) -> io::Result<MachineReport> {
     let settings = GetMachineChecksResponse { checks: Some(checks), ..Default::default() };
     let probe = GpuProbe::start(Arc::clone(&config.gpus), clock.clone(), &**spawner)?;
+    let probe = probe.with_bus(options.sys_dir.clone(), config.expected_gpus);
     let mut custom: Vec<Finding> = Vec::new();
     for (name, program) in
         options.checks.iter().filter(|(name, _)| rule(&settings, name).action != Action::Off)
@@ -63,7 +74,7 @@ pub async fn check_once(
     inspector.bmc = bmc::read(options, &settings, clock, bmc::ONCE_TIMEOUT).await;
     inspector.settings = settings;
     let mut readings = 0;
-    loop {
+    let mut report = loop {
         let (gpus, custom) = (Some(probe.links().await), custom.clone());
         let round = Round { now_ms: clock.wall_ms(), gpus, custom, waits: false };
         let done = spawner.on_thread("machine checks", move || {
@@ -77,30 +88,26 @@ pub async fn check_once(
             one.status() == HealthStatus::Unhealthy && !options.checks.contains_key(&one.check_name)
         };
         if readings == READINGS || !results.iter().any(needs_recheck) {
-            let gpus = check_gpus(&probe, config.expected_gpus).await;
-            return Ok(MachineReport { results: gpus.into_iter().chain(results).collect(), facts });
+            break MachineReport { results, facts, ..MachineReport::default() };
         }
         clock.sleep(Duration::from_secs(1)).await;
+    };
+    let mut coverage = inspector.coverage;
+    if coverage.is_watched(KERNEL_LOG) {
+        report.earlier_events = logged_events(&probe, config, spawner).await?;
     }
+    gpus_once::inspect(&probe, config, clock, &mut report, &mut coverage).await;
+    Ok(MachineReport { coverage: coverage.to_messages(), ..report })
 }
 
-async fn check_gpus(probe: &GpuProbe, expected: Option<usize>) -> Option<HealthCheckResult> {
-    const CHECK: &str = "nvml";
-    let (fault, expected) =
-        (probe.source().driver_fault(), expected.unwrap_or_else(|| probe.source().installed()));
-    let failed = |message: &str| Some(problem((CHECK, ""), message, Action::Reboot, false));
-    let unknown = |message: &str| Some(result(CHECK, "", HealthStatus::Unknown, message));
-    match (fault, probe.sample().await) {
-        (Some(fault), _) if expected > 0 => failed(&fault.reason),
-        (Some(fault), _) if fault.kind == DriverFaultKind::NotInstalled => None,
-        (Some(fault), _) => unknown(&fault.reason),
-        (None, Err(error)) if probe.hung_for().is_some() => unknown(&error.0),
-        (None, Err(error)) => failed(&error.0),
-        (None, Ok(gpus)) if gpus.len() < expected => {
-            failed(&format!("{} of {expected} expected GPUs respond", gpus.len()))
-        }
-        (None, Ok(gpus)) => (!gpus.is_empty()).then(|| {
-            result(CHECK, "", HealthStatus::Healthy, &format!("{} GPUs respond", gpus.len()))
-        }),
-    }
+async fn logged_events(
+    probe: &GpuProbe,
+    config: &AgentConfig,
+    spawner: &Arc<dyn Spawner>,
+) -> io::Result<Vec<HealthEvent>> {
+    let Some(path) = config.kernel_log.clone() else { return Ok(Vec::new()) };
+    let (gpus, proc_dir) = (GpuMap::default(), config.proc_dir.clone());
+    gpus.learn(&probe.describe().await.unwrap_or_default());
+    let done = spawner.on_thread("kernel log", move || earlier_events(&path, &proc_dir, &gpus));
+    done?.await.map_err(io::Error::other)?
 }

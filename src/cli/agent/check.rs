@@ -5,10 +5,13 @@ use std::{collections::BTreeMap, path::PathBuf};
 use clap::Args;
 use navarch_agent::{AgentConfig, check_once};
 use navarch_agent_protocol::machine_checks::{COMPONENT, HOLD, REPAIR, VERSIONS};
-use navarch_proto::api::{HealthCheckResult, HealthStatus, MachineChecks, MachineExpectations};
+use navarch_fleet::CoverageState;
+use navarch_proto::api::{
+    HealthCheckResult, HealthStatus, MachineChecks, MachineExpectations, SourceCoverage,
+};
 use serde::Serialize;
 
-use super::machine_arguments::MachineArguments;
+use super::{check_events, machine_arguments::MachineArguments};
 use crate::{
     choices::parse_pair,
     failure::{Failure, FailureKind},
@@ -23,6 +26,8 @@ const COLUMNS: [Column; 5] = [
     Column::always("Action"),
     Column::always("Message"),
 ];
+const COVERAGE_COLUMNS: [Column; 3] =
+    [Column::always("Source"), Column::always("Coverage"), Column::always("Reason")];
 
 /// `navarch agent check`
 #[derive(Clone, Debug, Args)]
@@ -73,6 +78,33 @@ struct Output {
     status: Status,
     checks: Vec<Row>,
     facts: BTreeMap<String, String>,
+    coverage: Vec<Source>,
+}
+
+#[derive(Serialize)]
+struct Source {
+    source: String,
+    state: String,
+    reason: String,
+}
+
+impl From<SourceCoverage> for Source {
+    fn from(SourceCoverage { source, state, reason }: SourceCoverage) -> Self {
+        Self { source, state, reason }
+    }
+}
+
+impl Row {
+    /// Returns an unknown result for a blind spot. A single run needs no events from the driver.
+    fn of_blind_spot(one: &SourceCoverage) -> Option<Self> {
+        (CoverageState::Unreadable.matches(one) && one.source != "gpu-events").then(|| Self {
+            check: "coverage".to_owned(),
+            component: one.source.clone(),
+            status: Status::Unknown,
+            action: String::new(),
+            message: format!("cannot read {}: {}", one.source, one.reason),
+        })
+    }
 }
 
 impl From<HealthCheckResult> for Row {
@@ -130,13 +162,17 @@ impl CheckArguments {
         let report =
             check_once(&config, &options, checks, (&invocation.clock, &invocation.spawner)).await;
         let report = report.map_err(|error| format!("cannot check the machine: {error}"))?;
-        let mut checks: Vec<Row> = report.results.into_iter().map(Row::from).collect();
+        let of_events = check_events::results(&report)?;
+        let mut checks: Vec<Row> =
+            report.results.into_iter().chain(of_events).map(Row::from).collect();
+        checks.extend(report.coverage.iter().filter_map(Row::of_blind_spot));
         checks.sort_by_key(|row| std::cmp::Reverse(row.status));
         // The `port-counters` check does not affect the exit status, because many healthy network
         // cards have unreadable counters.
         let decisive = checks.iter().filter(|row| row.check != "port-counters");
         let status = decisive.map(|row| row.status).max().unwrap_or(Status::Ok);
-        Ok(Output { status, checks, facts: report.facts })
+        let coverage = report.coverage.into_iter().map(Source::from).collect();
+        Ok(Output { status, checks, facts: report.facts, coverage })
     }
 }
 
@@ -195,8 +231,14 @@ fn print(output: &Output, invocation: &mut Invocation) -> Result<(), Failure> {
         vec![check, component, row.status.cell(), action, message]
     };
     let rows: Vec<_> = output.checks.iter().map(cells).collect();
-    if rows.is_empty() {
-        return Ok(());
+    let is_wide = printer.format() == Format::Wide;
+    if !rows.is_empty() {
+        printer.line(&render(&COLUMNS, &rows, is_wide, printer.screen()))?;
     }
-    printer.line(&render(&COLUMNS, &rows, printer.format() == Format::Wide, printer.screen()))
+    let cells = |one: &Source| {
+        Vec::from([&one.source, &one.state, &one.reason].map(|text| Cell::from(&**text)))
+    };
+    let rows: Vec<_> = output.coverage.iter().map(cells).collect();
+    printer.line("")?;
+    printer.line(&render(&COVERAGE_COLUMNS, &rows, is_wide, printer.screen()))
 }

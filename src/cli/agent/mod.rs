@@ -1,6 +1,7 @@
 //! `navarch agent`: runs the node agent, or its checks.
 
 mod check;
+mod check_events;
 mod machine_arguments;
 mod repair;
 

@@ -2,6 +2,7 @@
 
 mod check_clearing;
 mod conditions;
+mod coverage;
 mod instance;
 mod job;
 mod launch_groups;

@@ -5,7 +5,7 @@ use navarch_proto::api::{
 use tonic::Status;
 
 use super::{
-    conditions,
+    conditions, coverage,
     lines::{breakers, finding, paused, when},
     operation, repair,
 };
@@ -59,6 +59,7 @@ pub(super) fn explain(
         findings.extend(repair::findings(fleet, node, now));
     }
     findings.extend(history(fleet, node, now));
+    findings.extend(coverage::findings(node));
     let pool = node.pool.as_ref().map_or("", |pool| pool.as_str());
     let keys = [BreakerKey::fleet(), BreakerKey::pool(pool), BreakerKey::zone(&node.zone_key())];
     let domains = node.domains().map(BreakerKey::domain);
@@ -93,7 +94,7 @@ fn why(fleet: &FleetState, node: &Node, now: LogTime) -> String {
         let outage = fleet.is_in_outage(node).then(|| IN_OUTAGE.to_owned());
         let is_unjudged = fleet.stopped_by(node, now).is_some() || is_overdue(fleet, node, now);
         let unjudged = is_unjudged.then(|| liveness(fleet, node, now));
-        outage.or(operation).or(condition).or(hold).or(unjudged)
+        outage.or(operation).or(condition).or(hold).or(unjudged).or_else(|| coverage::summary(node))
     };
     is_active.then(remark).flatten().unwrap_or_else(|| {
         match node.reason() {
