@@ -138,3 +138,21 @@ async fn pausing_the_pool_stops_a_gpu_reset_that_is_waiting_on_the_agent() {
     until_printed(&turn, &group, "gpu history GPU-test-2", &["repaired"]).await;
     assert_eq!(machines(&client).await.unwrap(), [id.as_str()], "no other was launched");
 }
+
+#[tokio::test]
+async fn launched_machine_with_amd_gpus_is_a_blind_spot_that_is_neither_faulty_nor_free() {
+    let turn = Turn::take().await;
+    let (group, client, program, id) = one_machine_with(&turn, FREQUENT_CHECKS, "").await;
+    let sys = prepare(&group, NOT_LOADED).join("sys");
+    let device = sys.join("bus/pci/devices/0000:10:00.0");
+    fs::create_dir_all(&device).unwrap();
+    fs::write(device.join("vendor"), "0x1002\n").unwrap();
+    fs::write(device.join("class"), "0x120000\n").unwrap();
+    let more = ["--provider", "cloud", "--sys-dir", sys.to_str().unwrap()];
+    let _agent = agent(&group, &program, (&id, &more));
+    until_printed(&turn, &group, "status", &["cannot read gpus", "unsupported vendor"]).await;
+    until_healthy(&turn, &client, &id, 0).await;
+    until_printed(&turn, &group, &format!("drain {id}"), &[&id]).await;
+    let why = ["the agent cannot list the GPU processes: the PCI bus shows 1 GPU"];
+    until_printed(&turn, &group, &format!("explain node {id}"), &why).await;
+}

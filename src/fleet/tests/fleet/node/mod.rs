@@ -1,6 +1,7 @@
 //! Tests of nodes and their commands.
 
 mod commands;
+mod coverage;
 pub(crate) mod lifecycle;
 mod liveness;
 mod memory;
