@@ -78,6 +78,9 @@ const fn counter(action: Action, limit: u32, window_ms: u64) -> Rule {
     Rule { limit: Some(limit), window_ms, ..state(action, 0, 0) }
 }
 
+/// The default settings of a custom check.
+const CUSTOM: Rule = state(Action::Hold, 0, 0);
+
 /// The built-in checks and their default settings.
 pub const BUILT_IN: &[(&str, Rule)] = &[
     ("port-down", state(Action::Reboot, 0, 4 * MINUTE)),
@@ -133,14 +136,23 @@ pub fn built_in(name: &str) -> Option<Rule> {
     BUILT_IN.iter().find(|(known, _)| *known == name).map(|(_, rule)| *rule)
 }
 
+/// The names that no custom check may have. This list cannot grow, because an upgraded agent would
+/// not start. A custom check with the name of any other built-in check replaces that check.
+const RESERVED: &str = "\
+    boot nvml xid gpu-driver port-down port-missing port-rate port-downed port-flaps \
+    port-flaps-daily port-symbol-errors port-link-errors port-recoveries port-receive-errors \
+    efa-errors card-fault card-warning nvlink-down nvlink-fabric nvlink-degraded gpu-slowdown \
+    pcie-width pcie-speed pcie-fatal pcie-errors memory-uncorrectable memory-correctable \
+    memory-warning nvme-down nvme-missing read-only mount-missing mount-hung disk-full version \
+    clock";
+
 /// Checks the name of a custom check.
 ///
 /// # Errors
 /// Returns what is wrong with the name, and the remedy.
 pub fn check_custom_name(name: &str) -> Result<(), String> {
-    const GPU_CHECKS: [&str; 4] = ["boot", "nvml", "xid", "gpu-driver"];
     let is_allowed = |one: char| one.is_ascii_alphanumeric() || "-_.".contains(one);
-    if built_in(name).is_some() || GPU_CHECKS.contains(&name) {
+    if RESERVED.split(' ').any(|reserved| reserved == name) {
         return Err(format!("{name:?} is a built-in check; choose another name"));
     }
     match (1..=63).contains(&name.len()) && name.chars().all(is_allowed) {
@@ -154,7 +166,15 @@ pub fn check_custom_name(name: &str) -> Result<(), String> {
 impl Rule {
     /// Returns the settings of a built-in or custom check in a pool.
     pub fn of(name: &str, pool: &MachineChecks) -> Self {
-        let default = built_in(name).unwrap_or(state(Action::Hold, 0, 0));
+        Self::configured(built_in(name).unwrap_or(CUSTOM), name, pool)
+    }
+
+    /// Returns the settings of a custom check, even if a built-in check has its name.
+    pub fn of_custom(name: &str, pool: &MachineChecks) -> Self {
+        Self::configured(CUSTOM, name, pool)
+    }
+
+    fn configured(default: Self, name: &str, pool: &MachineChecks) -> Self {
         let Some(set) = pool.checks.get(name) else { return default };
         let action = Action::ALL.into_iter().find(|one| one.name() == set.action);
         Self {

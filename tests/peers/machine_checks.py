@@ -354,6 +354,8 @@ def check_once(tree: Tree) -> None:
     assert run(*remembers)[0] == 2
     assert run("--expect", "ports=2") == (2, ["port-down"])
     assert run("--check", "mine=/no/such/program") == (3, ["mine"])
+    tree.write("check", "exit 2")
+    assert run("--check", f"nvlink-errors=/bin/sh {tree.folder / 'check'}") == (2, ["nvlink-errors"]), "0.3.0 allowed this name, and held the node"
     assert run("--no-such-flag") == (3, [])
     assert run(*(f"--check=mine{number}=/bin/true" for number in range(33))) == (3, [])
     tree.write(UE_COUNT, "2")

@@ -34,8 +34,9 @@ use crate::{
 pub(super) const SCAN_MS: u64 = 5_000;
 pub(super) const SLOW_SCAN_MS: u64 = 30_000;
 /// The names of the checks that read device states from sysfs.
-const SYSFS_CHECKS: [&str; 7] = [
+const SYSFS_CHECKS: [&str; 8] = [
     "port-down",
+    "port-gid",
     "port-missing",
     "port-rate",
     "nvme-down",
@@ -119,6 +120,30 @@ fn usable_sysfs<'a>(scan: &mut Scan<'_>, sys: Option<&'a Path>) -> Option<&'a Pa
     None
 }
 
+fn check_ports(
+    scan: &mut Scan<'_>,
+    sys: &Path,
+    cards: &mut Vec<Card>,
+    ignored: &mut BTreeSet<String>,
+    round: &Round,
+) {
+    match cards::list(scan, sys, (cards, round.gpus.is_some()), ignored) {
+        Ok(found) => {
+            *cards = found;
+            if round.gpus.is_some() && !cards.is_empty() {
+                auxiliary_cards::classify(scan, sys, cards);
+            }
+            port_moves::follow(scan, sys, cards);
+            ports::check(scan, sys, cards, round.waits);
+        }
+        Err(why) => {
+            let message = format!("cannot list the fabric cards: {why}");
+            scan.unreadable(ports::SOURCE, &message);
+            scan.note_unknown(&ports::CHECKS, &message);
+        }
+    }
+}
+
 fn read_log(scan: &mut Scan<'_>, log: Option<&mut LogTail>, paths: &Paths, mounts: &[Mount]) {
     let Some(log) = log else { return scan.turned_off(KERNEL_LOG, "--kmsg is none") };
     let sys = paths.sys_dir.as_deref().unwrap_or(Path::new("/sys"));
@@ -172,11 +197,12 @@ impl Inspector {
         self.files.begin_scan(std::mem::take(&mut self.last_read[kind]));
         let findings = self.scan(round);
         self.last_read[kind] = self.files.end_scan();
-        let findings = findings.iter().chain(&self.slow_findings).chain(&round.custom);
+        let findings = findings.iter().chain(&self.slow_findings);
         let results = results::conclude(
             &mut self.memory,
             &self.settings,
             findings,
+            &round.custom,
             (round.now_ms, round.waits),
         );
         for name in ["ports", "gbps", "nvme", "nvlinks"] {
@@ -210,23 +236,7 @@ impl Inspector {
         let watches_root = sys.is_some();
         let sys = usable_sysfs(&mut scan, sys);
         if let Some(sys) = sys {
-            match cards::list(
-                &mut scan,
-                sys,
-                (cards, round.gpus.is_some()),
-                &mut self.ignored_cards,
-            ) {
-                Ok(found) => {
-                    *cards = found;
-                    if round.gpus.is_some() && !cards.is_empty() {
-                        auxiliary_cards::classify(&mut scan, sys, cards);
-                    }
-                    port_moves::follow(&mut scan, sys, cards);
-                    ports::check(&mut scan, sys, cards, round.waits);
-                }
-                Err(why) => scan
-                    .note_unknown(&ports::CHECKS, &format!("cannot list the fabric cards: {why}")),
-            }
+            check_ports(&mut scan, sys, cards, &mut self.ignored_cards, round);
             drives = nvme::check(&mut scan, sys, (&mut self.drives, round.gpus.is_some()));
         }
         read_log(&mut scan, self.log.as_mut(), paths, &mounts);

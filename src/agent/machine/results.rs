@@ -13,40 +13,25 @@ use super::{
 };
 
 /// Returns the check results for the current observations. If `waits` is false, all delays are
-/// skipped.
+/// skipped. A `custom` check replaces the built-in check of its name.
 pub(super) fn conclude<'a>(
     memory: &mut Memory,
     settings: &GetMachineChecksResponse,
     findings: impl Iterator<Item = &'a Finding>,
+    custom: &[Finding],
     (now_ms, waits): (u64, bool),
 ) -> Vec<HealthCheckResult> {
-    let lasting = lasting(memory, settings, now_ms);
-    // If a check has several observations of one component, the worst applies.
-    let mut by_part: BTreeMap<(String, String), Finding> = BTreeMap::new();
-    for finding in findings.cloned().chain(lasting) {
-        let key = (finding.check.clone(), finding.id.clone());
-        if by_part.get(&key).is_none_or(|known| (known.state as u8) < finding.state as u8) {
-            by_part.insert(key, finding);
-        }
-    }
-    for (check, parts) in &memory.open {
-        for (id, open) in parts {
-            by_part.entry((check.clone(), id.clone())).or_insert_with(|| Finding {
-                check: check.clone(),
-                id: id.clone(),
-                component: open.component.clone(),
-                state: State::Good,
-                message: "the problem is gone".to_owned(),
-                at_ms: now_ms,
-            });
-        }
-    }
+    let is_custom = |check: &str| custom.iter().any(|one| one.check == check);
+    let built_in = findings.cloned().chain(lasting(memory, settings, now_ms));
+    let all = built_in.filter(|one| !is_custom(&one.check)).chain(custom.iter().cloned());
+    let by_part = worst_by_part(memory, all, now_ms);
     let configured = settings.checks.as_ref().and_then(|checks| checks.release_after_ms);
     let release_ms = if waits { configured.unwrap_or(RELEASE_AFTER_MS) } else { 0 };
     let mut before = std::mem::take(&mut memory.open);
     let mut results = Vec::new();
     for finding in by_part.into_values() {
-        let mut rule = rule(settings, &finding.check);
+        let of = if is_custom(&finding.check) { Rule::of_custom } else { Rule::of };
+        let mut rule = of(&finding.check, settings.checks.as_ref().unwrap_or(&Default::default()));
         if !waits {
             (rule.after_ms, rule.hold_for_ms) = (0, 0);
         }
@@ -74,6 +59,34 @@ pub(super) fn conclude<'a>(
         }
     }
     results
+}
+
+/// Returns the worst observation of each check and component. An open problem without one is gone.
+fn worst_by_part(
+    memory: &Memory,
+    findings: impl Iterator<Item = Finding>,
+    now_ms: u64,
+) -> BTreeMap<(String, String), Finding> {
+    let mut by_part: BTreeMap<(String, String), Finding> = BTreeMap::new();
+    for finding in findings {
+        let key = (finding.check.clone(), finding.id.clone());
+        if by_part.get(&key).is_none_or(|known| (known.state as u8) < finding.state as u8) {
+            by_part.insert(key, finding);
+        }
+    }
+    for (check, parts) in &memory.open {
+        for (id, open) in parts {
+            by_part.entry((check.clone(), id.clone())).or_insert_with(|| Finding {
+                check: check.clone(),
+                id: id.clone(),
+                component: open.component.clone(),
+                state: State::Good,
+                message: "the problem is gone".to_owned(),
+                at_ms: now_ms,
+            });
+        }
+    }
+    by_part
 }
 
 fn lasting(memory: &mut Memory, settings: &GetMachineChecksResponse, now_ms: u64) -> Vec<Finding> {

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use navarch_agent_protocol::machine_checks::{
-    Action, BUILT_IN, MAX_CUSTOM_CHECKS, Rule, built_in_names, check_custom_name,
+    Action, BUILT_IN, MAX_CUSTOM_CHECKS, Rule, built_in, built_in_names, check_custom_name,
 };
 use navarch_proto::api::{MachineCheckSettings, MachineChecks, MachineExpectations};
 
@@ -107,11 +107,18 @@ keys! {
 /// Returns the key of the built-in or of the custom checks, which are stored in one map.
 fn checks(kind: &str, block: &'static Block<MachineCheckSettings>) -> Key<Checks> {
     let is_custom = block.name == CUSTOM_CHECK.name;
-    let belongs = move |name: &str| check_custom_name(name).is_ok() == is_custom;
+    let belongs = move |name: &str, check: &MachineCheckSettings| {
+        let is_program = check.interval_ms.or(check.timeout_ms).is_some()
+            || check.idle_only
+            || check.nonzero_fails;
+        (is_program || built_in(name).is_none()) == is_custom
+    };
     Key::<Checks>::new(kind)
-        .write(move |all| block.write_named(all.iter().filter(|(name, _)| belongs(name))))
+        .write(move |all| {
+            block.write_named(all.iter().filter(|(name, check)| belongs(name, check)))
+        })
         .diff(move |all, path, leaves| {
-            for (name, check) in all.iter().filter(|(name, _)| belongs(name)) {
+            for (name, check) in all.iter().filter(|(name, check)| belongs(name, check)) {
                 block.diff(check, &format!("{path}.{name}"), leaves);
             }
         })
@@ -149,6 +156,8 @@ fn read_custom(health: &Section<'_>, key: &str, all: &mut Checks) {
     for name in block.entries().map(|entry| &entry.key) {
         if let Err(message) = check_custom_name(name) {
             block.problem(name, message);
+        } else if all.contains_key(name) {
+            block.problem(name, format!("`{name}` is also in `checks`; remove one of them"));
         }
         let check = CUSTOM_CHECK.open(&block, name);
         all.extend(check.map(|check| (name.clone(), CUSTOM_CHECK.read(&check))));

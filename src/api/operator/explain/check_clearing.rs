@@ -23,8 +23,9 @@ pub(super) fn clears(
     let release = time(pool.release_after_ms.unwrap_or(RELEASE_AFTER_MS));
     let hold =
         format!("the node then stays unschedulable for up to {release} (`health.release_after`)");
-    let is_custom =
-        check_custom_name(check).is_ok() && (repair.is_some() || class == ConditionClass::Hold);
+    let is_custom = check_custom_name(check).is_ok()
+        && built_in(check).is_none()
+        && (repair.is_some() || class == ConditionClass::Hold);
     let is_counter = built_in(check).is_some_and(|rule| rule.window_ms > 0);
     let passes = match check {
         "card-warning" => {
