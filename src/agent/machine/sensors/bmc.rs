@@ -9,7 +9,7 @@ use navarch_agent_protocol::machine_checks::Action;
 use navarch_host::Clock;
 use navarch_proto::api::GetMachineChecksResponse;
 
-use super::{BMC, Gap, Level, Readout, printable, sdr};
+use super::{BMC, Gap, Readout, printable, sdr};
 use crate::{
     Diagnostic, MachineOptions,
     command_history::{MAX_TEXT, Outcome},
@@ -104,24 +104,15 @@ pub(super) fn readout(outcome: &Outcome) -> Readout {
         let why = format!("ipmitool printed more than {} KiB; check --ipmitool", MAX_OUTPUT >> 10);
         return Gap::Unreadable(why).into();
     }
-    // ipmitool fails if one record is unreadable, but still prints the others.
-    let sensors = sdr::parse(&outcome.output);
-    let gap = match &sensors {
-        _ if !outcome.succeeded => Some(Gap::Unreadable(failure(&outcome.error))),
-        None => Some(Gap::Unreadable(
-            "`ipmitool sdr elist` shows no sensor with a reading; check the BMC".to_owned(),
-        )),
-        Some(all) if all.iter().all(|one| one.level == Level::NoReading) => {
-            Some(match all.is_empty() {
-                true => Gap::Absent("the BMC has no sensor for a fan or a power supply"),
-                false => Gap::Unreadable(
-                    "no sensor of a fan or a power supply has a reading; check the BMC".to_owned(),
-                ),
-            })
-        }
-        Some(_) => None,
-    };
-    Readout { sensors: sensors.unwrap_or_default(), gap }
+    // After an error, the sensors that ipmitool did print still count. If the BMC stops responding
+    // between two records, ipmitool logs that and succeeds (`ipmi_sdr_get_header`).
+    let mut readout = sdr::parse(&outcome.output);
+    if !outcome.succeeded {
+        readout.gap = Some(Gap::Unreadable(failure(&outcome.error)));
+    } else if [&outcome.output, &outcome.error].iter().any(|text| text.contains("Get SDR ")) {
+        readout.gap = Some(Gap::Unreadable(failure("the list of sensors may be incomplete")));
+    }
+    readout
 }
 
 fn failure(error: &str) -> String {

@@ -49,6 +49,9 @@ struct Sensor {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Readout {
     sensors: Vec<Sensor>,
+    /// The names of the other sensors that have a reading. Some sensors are recognizable as those
+    /// of a fan or a power supply only while they show a problem.
+    others: Vec<String>,
     gap: Option<Gap>,
 }
 
@@ -61,7 +64,7 @@ enum Gap {
 
 impl From<Gap> for Readout {
     fn from(gap: Gap) -> Self {
-        Self { sensors: Vec::new(), gap: Some(gap) }
+        Self { gap: Some(gap), ..Self::default() }
     }
 }
 
@@ -81,6 +84,7 @@ fn judge(scan: &mut Scan<'_>, source: Source, readout: &Readout) {
         let names = open.filter_map(|(id, _)| id.strip_prefix(&prefix));
         unread.extend(names.map(|name| (*check, name.to_owned())));
     }
+    unread.retain(|(_, open)| !readout.others.contains(open));
     for sensor in &readout.sensors {
         let Sensor { check, name, level, .. } = sensor;
         if *level != Level::NoReading {

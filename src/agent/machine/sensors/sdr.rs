@@ -4,7 +4,7 @@
 //! That output lacks the sensor's type. `sdr type` would select by it, but downloads all records
 //! again for each type, which is the slow part.
 
-use super::{FAN, Level, POWER_SUPPLY, REDUNDANCY, Sensor, printable};
+use super::{FAN, Gap, Readout, Level, POWER_SUPPLY, REDUNDANCY, Sensor, printable};
 
 const SUPPLY_ENTITY: u8 = 10;
 /// The entity IDs of a power supply and of a power unit.
@@ -55,11 +55,22 @@ struct Row<'a> {
     reading: &'a str,
 }
 
-/// Returns the sensors of fans and power supplies, or `None` if no sensor of any kind has a reading.
-pub(super) fn parse(output: &str) -> Option<Vec<Sensor>> {
+pub(super) fn parse(output: &str) -> Readout {
     let rows: Vec<_> = output.split(['\n', '\r']).filter_map(Row::parse).collect();
-    let sensors = rows.iter().filter_map(|row| row.sensor(&rows));
-    rows.iter().any(|row| row.status != "ns").then(|| sensors.collect())
+    let mut readout = Readout::default();
+    for row in &rows {
+        match row.sensor(&rows) {
+            Some(sensor) => readout.sensors.push(sensor),
+            None => readout.others.extend((row.status != "ns").then(|| row.unique_name())),
+        }
+    }
+    if readout.sensors.is_empty() && !readout.others.is_empty() {
+        readout.gap = Some(Gap::Absent("the BMC has no sensor for a fan or a power supply"));
+    } else if readout.sensors.iter().all(|sensor| sensor.level == Level::NoReading) {
+        let why = "`ipmitool sdr elist` has no reading of a fan or a power supply; check the BMC";
+        readout.gap = Some(Gap::Unreadable(why.to_owned()));
+    }
+    readout
 }
 
 impl<'a> Row<'a> {
@@ -83,9 +94,12 @@ impl<'a> Row<'a> {
             (reading, None) => printable(reading),
             (reading, Some((_, name))) => format!("{} ({name} threshold)", printable(reading)),
         };
-        // Names repeat: Dell calls the sensor of each power supply `Status`.
-        let name = format!("{} ({:02X}h)", printable(self.name), self.number);
-        Some(Sensor { check, name, level, reading })
+        Some(Sensor { check, name: self.unique_name(), level, reading })
+    }
+
+    /// Names repeat: Dell calls the sensor of each power supply `Status`.
+    fn unique_name(&self) -> String {
+        format!("{} ({:02X}h)", printable(self.name), self.number)
     }
 
     /// Selects the check. The entity is not enough, because Dell and HPE assign fans to the board.

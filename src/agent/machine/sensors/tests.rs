@@ -79,14 +79,22 @@ async fn configured_hold_needs_a_fan_that_has_worked_and_ends_only_with_a_good_r
     }
 }
 
+#[tokio::test]
+async fn problem_clears_if_only_the_failure_identified_its_sensor() {
+    let (mut machine, row) = (Machine::new(), "U | 01h | ok | 21.1 |");
+    assert_eq!(problems(&mut machine, &format!("{row} AC lost")), "power-supply-fault(U (01h)) warn");
+    assert_eq!(problems(&mut machine, row), "");
+}
+
 #[test]
 fn bmc_is_unreadable_if_ipmitool_fails_or_its_output_is_unusable() {
     let partial = Outcome::exited("exit status: 1: bad record".to_owned(), STOPPED.to_owned());
     assert_eq!(bmc::readout(&partial).sensors.len(), 1);
     for (outcome, expected) in [
         (partial, "bad record"),
-        (Outcome::succeeded(""), "no sensor with a reading"),
-        (Outcome::succeeded("Fan | 01h | ns | 7.1 | No Reading"), "no sensor with a reading"),
+        (Outcome::succeeded(format!("{SPINNING}\nGet SDR 0002 command failed")), "incomplete"),
+        (Outcome::succeeded(""), "has no reading"),
+        (Outcome::succeeded("Fan | 01h | ns | 7.1 | No Reading"), "has no reading"),
         (Outcome::succeeded(format!("{SPINNING}\n").repeat(3_000)), "more than 63 KiB"),
         (Outcome::failed("exit status 1: unknown action; expected reboot"), "too old"),
     ] {
