@@ -4,7 +4,7 @@
 //! That output lacks the sensor's type. `sdr type` would select by it, but downloads all records
 //! again for each type, which is the slow part.
 
-use super::{FAN, Gap, Readout, Level, POWER_SUPPLY, REDUNDANCY, Sensor, printable};
+use super::{FAN, Gap, Level, POWER_SUPPLY, REDUNDANCY, Readout, Sensor, printable};
 
 const SUPPLY_ENTITY: u8 = 10;
 /// The entity IDs of a power supply and of a power unit.

@@ -82,7 +82,10 @@ async fn configured_hold_needs_a_fan_that_has_worked_and_ends_only_with_a_good_r
 #[tokio::test]
 async fn problem_clears_if_only_the_failure_identified_its_sensor() {
     let (mut machine, row) = (Machine::new(), "U | 01h | ok | 21.1 |");
-    assert_eq!(problems(&mut machine, &format!("{row} AC lost")), "power-supply-fault(U (01h)) warn");
+    assert_eq!(
+        problems(&mut machine, &format!("{row} AC lost")),
+        "power-supply-fault(U (01h)) warn"
+    );
     assert_eq!(problems(&mut machine, row), "");
 }
 
