@@ -109,7 +109,7 @@ class Cluster:
         # The API server generates a CA, and appends the CA certificate to its serving certificate file.
         wait_for("the API server", lambda: is_open(self.port) and self.send("GET", "/readyz", raw=True))
 
-    def node(self, **settings: Any) -> None:
+    def node(self, *flags: str, **settings: Any) -> None:
         socket, state = str(self.containerd), self.folder / "containerd"
         config = self.folder / "containerd.toml"
         cri = 'plugins."io.containerd.grpc.v1.cri"'
@@ -144,7 +144,7 @@ conf_dir = "{self.folder}/cni"
             "evictionHard": {"memory.available": "1Mi"}, "podLogsDir": str(self.folder / "pod-logs"), **settings,
         }))
         self.start("kubelet", "--config", str(kubelet), "--kubeconfig", str(self.admin_file), "--hostname-override", NODE,
-                   "--root-dir", str(self.folder / "kubelet"), "--node-ip", GATEWAY)
+                   "--root-dir", str(self.folder / "kubelet"), "--node-ip", GATEWAY, *flags)
 
         def ready() -> bool:
             node = self.send("GET", f"/api/v1/nodes/{NODE}") or {}

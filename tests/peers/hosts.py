@@ -78,21 +78,24 @@ def make_key(file: pathlib.Path) -> str:
 class Host:
     """An sshd with a separate claims directory and ledger."""
 
-    def __init__(self, programs: Programs, name: str) -> None:
+    def __init__(self, programs: Programs, name: str, wrapper: str = LOSSY) -> None:
         self.name, self.folder, self.port = name, programs.folder / name, free_port()
         self.claims = self.folder / "claims"
         self.folder.mkdir()
         self.known_as = f"[127.0.0.1]:{self.port} {make_key(self.folder / 'key')}"
-        (self.folder / "lossy").write_text(LOSSY)
+        (self.folder / "wrapper").write_text(wrapper)
         # The default key exchange would take most of the run's processor time.
         (self.folder / "config").write_text(
             f"ListenAddress 127.0.0.1:{self.port}\nHostKey {self.folder}/key\nAuthorizedKeysFile {programs.folder}/key.pub\n"
             "PidFile none\nStrictModes no\nUsePAM no\nAuthenticationMethods publickey\nKexAlgorithms curve25519-sha256\n"
-            f"SetEnv NAVARCH_CLAIMS={self.claims} HOME={self.folder}\nForceCommand exec sh {self.folder}/lossy\n"
+            f"SetEnv NAVARCH_CLAIMS={self.claims} HOME={self.folder}\nForceCommand exec sh {self.folder}/wrapper\n"
         )
+        self.start(programs)
+
+    def start(self, programs: Programs) -> None:
         libraries = f"{UNPACKED}/lib/{platform.machine()}-linux-gnu"
-        programs.start(name, [str(SSHD), "-D", "-e", "-f", str(self.folder / "config")], LD_LIBRARY_PATH=libraries)
-        wait_for(f"the sshd of {name}", lambda: is_open(self.port))
+        self.sshd = programs.start(self.name, [str(SSHD), "-D", "-e", "-f", str(self.folder / "config")], LD_LIBRARY_PATH=libraries)
+        wait_for(f"the sshd of {self.name}", lambda: is_open(self.port))
 
     def owner(self) -> str:
         """Returns the ID of the launch request that claimed the host, or an empty string if the host is free."""

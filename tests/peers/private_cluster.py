@@ -150,8 +150,11 @@ class PrivateCluster(Cluster):
         lines = dict(re.findall(r"^([A-Z]+) (.*)", (ROOT / "deploy/Dockerfile").read_text(), re.MULTILINE))
         config = {"Entrypoint": json.loads(lines["ENTRYPOINT"]), "Env": [lines["ENV"]], "User": lines["USER"], "WorkingDir": lines["WORKDIR"]}
         self.import_image(IMAGE, (self.folder / "image/rootfs.tar").read_bytes(), config)
-        self.import_image(PAUSE, archive({"busybox": (HOME / "bin/busybox").read_bytes()}), {"Entrypoint": ["/busybox", "sleep", "1000000"]})
+        self.import_pause_image()
         shutil.rmtree(self.folder / "image")
+
+    def import_pause_image(self) -> None:
+        self.import_image(PAUSE, archive({"busybox": (HOME / "bin/busybox").read_bytes()}), {"Entrypoint": ["/busybox", "sleep", "1000000"]})
 
     def import_image(self, name: str, layer: bytes, config: dict[str, Any]) -> None:
         layers = {"type": "layers", "diff_ids": [f"sha256:{hashlib.sha256(layer).hexdigest()}"]}

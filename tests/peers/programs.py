@@ -162,16 +162,17 @@ class Replica:
         environment = {"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": SECRET, "LAMBDA_API_KEY": SECRET}
         self.process = programs.start("replica", [PROGRAM, "server", "--config", str(file), "--bootstrap"], **environment)
 
+    def call(self, line: str) -> subprocess.CompletedProcess[str]:
+        return subprocess.run([PROGRAM, "--server", self.address, *line.split()], capture_output=True, text=True, check=False)
+
     def query(self, line: str) -> Any:
         assert self.process.poll() is None, "the replica has exited"
-        command = [PROGRAM, "--server", self.address, "-o", "json", *line.split()]
-        done = subprocess.run(command, capture_output=True, text=True, check=False)
+        done = self.call(f"-o json {line}")
         return json.loads(done.stdout) if done.returncode == 0 and done.stdout.strip() else None
 
     def explain(self, pool: str) -> str:
         lines = [f"explain pool {pool}", f"instance list --pool {pool}", "events"]
-        commands = ([PROGRAM, "--server", self.address, *line.split()] for line in lines)
-        return "\n".join(subprocess.run(one, capture_output=True, text=True, check=False).stdout for one in commands)
+        return "\n".join(self.call(line).stdout for line in lines)
 
     def scale(self, pool: str, nodes: int) -> None:
         wait_for(f"pool {pool}", lambda: self.query(f"pool scale {pool} --nodes {nodes}"))

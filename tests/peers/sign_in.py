@@ -42,20 +42,28 @@ class DeviceIssuer(http.server.BaseHTTPRequestHandler):
     polls = 0
     challenge = ("", "")
 
+    def issuer(self) -> str:
+        return f"http://{self.headers['host']}" + "".join(re.findall(r"^/strict|^/public", self.path))
+
     def do_GET(self) -> None:
-        url = f"http://{self.headers['host']}"
+        url = self.issuer()
         metadata = {"issuer": url, "jwks_uri": f"{url}/keys", "token_endpoint": f"{url}/token", "device_authorization_endpoint": f"{url}/device"}
-        self.answer({"keys": [KEY.as_dict(private=False)]} if self.path == "/keys" else metadata)
+        self.answer({"keys": [KEY.as_dict(private=False)]} if self.path.endswith("/keys") else metadata)
 
     def do_POST(self) -> None:
-        url, form = f"http://{self.headers['host']}", dict(urllib.parse.parse_qsl(self.rfile.read(int(self.headers["content-length"])).decode()))
-        if self.path == "/device":
+        url, form = self.issuer(), dict(urllib.parse.parse_qsl(self.rfile.read(int(self.headers["content-length"])).decode()))
+        # Under /strict, the client must be named only once. Under /public, the first request must name it in the form.
+        has_header, client = "authorization" in self.headers, form.pop("client_id", None)
+        if client != (None if has_header and self.path != "/public/device" else "navarch"):
+            self.answer({"error": "invalid_request"})
+            return
+        if self.path.endswith("/device"):
             DeviceIssuer.challenge = (form["code_challenge_method"], form["code_challenge"])
             self.answer({"device_code": "d1", "user_code": "WXYZ", "verification_uri": url, "interval": 1, "expires_in": 90})
             return
         digest = hashlib.sha256(form.pop("code_verifier").encode()).digest()
         assert self.challenge == ("S256", base64.urlsafe_b64encode(digest).decode().rstrip("="))
-        assert form == {"grant_type": "urn:ietf:params:oauth:grant-type:device_code", "device_code": "d1", "client_id": "navarch"}
+        assert form == {"grant_type": "urn:ietf:params:oauth:grant-type:device_code", "device_code": "d1"}
         DeviceIssuer.polls += 1
         self.answer({"id_token": id_token(url)} if self.polls > 1 else {"error": "authorization_pending"})
 
@@ -75,6 +83,8 @@ identity:
   issuers:
     corp: {{url: 'http://127.0.0.1:{port}', audience: navarch, client_secret_env: OIDC_SECRET, rules: {RULES}}}
     ci: {{url: '{device_url}', audience: navarch, rules: {RULES}}}
+    public: {{url: '{device_url}/public', audience: navarch, client_secret_env: OIDC_SECRET, rules: {RULES}}}
+    strict: {{url: '{device_url}/strict', audience: navarch, client_secret_env: OIDC_SECRET, rules: {RULES}}}
 """
     group = DevGroup(programs, fleet, OIDC_SECRET="a secret")
     # The checks use r1, which then has to forward their calls.
@@ -103,7 +113,8 @@ def command_line(group: DevGroup, device_url: str) -> None:
     group.expect("token revoke corp/admin@example.com")
     wait_for("the end of the session", lambda: "navarch login" in group.run("list", token="").stderr)
     group.expect("login --issuer corp --device", "no device_authorization_endpoint", 1, token="")
-    group.expect("login --issuer ci --device", "WXYZ", token="")
+    for issuer in ("public", "strict", "ci"):
+        group.expect(f"login --issuer {issuer} --device", "WXYZ", token="")
     group.expect("token list", code=6, token="")
     token = id_token(device_url)
     group.expect("login --issuer ci --jwt-file -", "user:ci/job", stdin=token, token="")

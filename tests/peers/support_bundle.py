@@ -31,6 +31,7 @@ def configure(group: Group, url: str, revision: str) -> None:
     file = pathlib.Path(group.file("navarch", "r1", {
         "hooked": pool | {"notifier": {"type": "webhook", "webhook": webhook}, "labels": {"key": planted("label")}},
         "booted": pool | {"provider": "echo", "min_nodes": 1, "user_data_text": f"#!/bin/sh\njoin {planted('data')}"},
+        "joined": pool | {"join_script_text": f"join {planted('script')}"},
         "ssh": pool | {"setup_commands": [f"join {planted('setup')}"], "ssh_private_key_path": "/none"},
     }))
     config = yaml.safe_load(file.read_text())
