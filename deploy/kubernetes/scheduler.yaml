@@ -32,6 +32,10 @@ rules:
   - {apiGroups: [""], resources: [events], verbs: [create]}
   # Optional: the devices that Pods request through dynamic resource allocation.
   - {apiGroups: [resource.k8s.io], resources: [resourceclaims, resourceslices, deviceclasses], verbs: [list, watch]}
+  # Optional: the sizes of gangs, and the jobs that have no Pods yet.
+  - {apiGroups: [scheduling.volcano.sh, scheduling.run.ai, scheduling.x-k8s.io], resources: [podgroups], verbs: [list, watch]}
+  - {apiGroups: [batch], resources: [jobs], verbs: [list, watch]}
+  - {apiGroups: [kueue.x-k8s.io], resources: [workloads], verbs: [list, watch]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding

@@ -147,7 +147,7 @@ pub use outcome::{Applied, ApplyFault};
 pub use pause::model::Pause;
 #[doc(hidden)]
 pub use pool::{
-    backoffs::{back_off, doubled_delay_ms},
+    backoffs::doubled_delay_ms,
     external::EXTERNAL_PROVIDER,
     launch_group::{gang_timeout_ms, launch_group_cost, launch_group_deadline},
     mode::Restriction,

@@ -2,10 +2,13 @@
 
 use std::collections::BTreeMap;
 
+use navarch_proto::fleet::WaitingGang;
+
 use crate::{
     PoolWork, Quota, Snapshot, WaitingWork,
     fit::{Fit, Placement},
     packing::Packing,
+    unit::{Offer, Unit, units},
 };
 
 /// The maximum number of pending jobs that are named as excluded from a pool's demand.
@@ -18,6 +21,9 @@ pub struct Demand {
     pub nodes: u32,
     /// The number of jobs that are waiting for machines.
     pub jobs: u32,
+    /// The jobs that need several of the pool's machines at once, in the scheduler's order. Those
+    /// above [`PoolWork::gang_limit`] are listed, but are not part of `nodes`.
+    pub gangs: Vec<WaitingGang>,
     /// The number of pending jobs that may or may not fit the pool's machines, which is unknown
     /// until one of them has joined the scheduler.
     pub unknown_fit: u32,
@@ -48,6 +54,10 @@ impl Demand {
 
 /// Pending work that fits at least one pool.
 struct Job {
+    /// The index of the job's unit.
+    unit: usize,
+    /// Whether the job is part of a gang that no single pool can hold.
+    is_split: bool,
     left: u32,
     /// The index of each pool that the job fits, and how the job occupies that pool's nodes.
     options: Vec<(usize, Placement)>,
@@ -85,65 +95,153 @@ impl<'a> QuotaUsage<'a> {
 /// pool, until one of those pools has a machine for it. Work that exceeds the capacity of all pools
 /// counts for the first pool that it fits.
 pub fn demands(snapshot: &Snapshot, pools: &[PoolWork<'_>]) -> Vec<Demand> {
-    let mut demands = vec![Demand::default(); pools.len()];
-    let (fitting, others): (Vec<_>, Vec<_>) =
-        snapshot.waiting.iter().partition(|work| work.not_for_machines.is_none());
-    let (all, mut taken) = (fitting.into_iter().chain(others), QuotaUsage::default());
+    let mut units = units(&snapshot.waiting);
+    units.sort_by_key(|unit| unit.first().not_for_machines.is_some());
+    let mut plan = Plan {
+        pools,
+        demands: vec![Demand::default(); pools.len()],
+        packings: vec![Packing::default(); pools.len()],
+        shares: vec![vec![0; units.len()]; pools.len()],
+        taken: QuotaUsage::default(),
+    };
     let mut jobs: Vec<Job> =
-        all.filter_map(|work| classify(work, pools, &mut taken, &mut demands)).collect();
+        units.iter().enumerate().flat_map(|(at, unit)| plan.jobs_of(at, unit)).collect();
     // Large jobs are placed first, because that packs the nodes more tightly.
     jobs.sort_by_cached_key(|job| job.options.first().map(|(_, placement)| placement.per_node()));
-    let mut packings = vec![Packing::default(); pools.len()];
-    let mut place = |(at, placement): &(usize, Placement), count: u32, limit: u32| {
-        let placed = if count > 0 { packings[*at].place(placement, count, limit) } else { 0 };
-        demands[*at].jobs = demands[*at].jobs.saturating_add(placed);
-        demands[*at].nodes = packings[*at].nodes;
-        placed
-    };
-    for job in &mut jobs {
-        for option in &job.options {
-            job.left -= place(option, job.left, pools[option.0].present_nodes);
-        }
+    plan.place_all(&mut jobs);
+    for (demand, shares) in plan.demands.iter_mut().zip(plan.shares) {
+        let all = units.iter().map(Unit::first).zip(shares);
+        let mut gangs: Vec<_> = all.filter(|(_, nodes)| *nodes > 1).collect();
+        gangs.sort_by_key(|(work, _)| work.rank);
+        let gang = |(work, nodes): (&WaitingWork, u32)| WaitingGang { job: work.id.clone(), nodes };
+        demand.gangs = gangs.into_iter().map(gang).collect();
     }
-    for job in &mut jobs {
-        let mut doubled = 0;
-        for option in &job.options {
-            let pool = &pools[option.0];
-            let placed = place(option, job.left, pool.free_nodes);
-            match pool.is_stalled {
-                true => doubled = doubled.max(placed),
-                false => job.left -= placed,
-            }
-        }
-        job.left = job.left.saturating_sub(doubled);
-    }
-    for job in &jobs {
-        if let Some(first) = job.options.first() {
-            place(first, job.left, u32::MAX);
-        }
-    }
-    demands
+    plan.demands
 }
 
-/// Returns the pending work with its possible placements if it fits a pool. If it fits none,
-/// records the reason in `demands` and returns `None`.
-fn classify<'a>(
-    work: &'a WaitingWork,
-    pools: &[PoolWork<'_>],
-    taken: &mut QuotaUsage<'a>,
-    demands: &mut [Demand],
-) -> Option<Job> {
-    let mut fits: Vec<Fit> = pools.iter().map(|pool| pool.fit(work)).collect();
-    limit_gang(work, pools, &mut fits);
+/// The assignments so far. Each list has one element for each pool.
+struct Plan<'a> {
+    pools: &'a [PoolWork<'a>],
+    demands: Vec<Demand>,
+    packings: Vec<Packing>,
+    /// How many of the pool's machines each unit needs at once.
+    shares: Vec<Vec<u32>>,
+    taken: QuotaUsage<'a>,
+}
+
+impl<'a> Plan<'a> {
+    fn place_all(&mut self, jobs: &mut [Job]) {
+        let pools = self.pools;
+        for job in &mut *jobs {
+            for option in &job.options {
+                job.left -= self.place(job, option, pools[option.0].present_nodes);
+            }
+        }
+        for job in &mut *jobs {
+            let mut doubled = 0;
+            for option in &job.options {
+                let pool = &pools[option.0];
+                let placed = self.place(job, option, pool.free_nodes);
+                match pool.is_stalled {
+                    true => doubled = doubled.max(placed),
+                    false => job.left -= placed,
+                }
+            }
+            job.left = job.left.saturating_sub(doubled);
+        }
+        for job in &*jobs {
+            if let Some(first) = job.options.first() {
+                self.place(job, first, u32::MAX);
+            }
+        }
+    }
+
+    /// Places what is left of a job within `limit` nodes of a pool. Returns the number placed.
+    fn place(&mut self, job: &Job, (at, placement): &(usize, Placement), limit: u32) -> u32 {
+        let placed = self.packings[*at].place(placement, job.left, limit);
+        let (demand, share) = (&mut self.demands[*at], &mut self.shares[*at][job.unit]);
+        let added = self.packings[*at].nodes - demand.nodes;
+        demand.jobs = demand.jobs.saturating_add(placed);
+        demand.nodes += added;
+        if job.is_split {
+            *share = share.saturating_add(added).min(self.pools[*at].max_nodes);
+        } else if placed > 0 {
+            *share = placement.nodes.max(*share);
+        }
+        placed
+    }
+
+    /// Returns what must be placed for a unit, and records the work that does not count.
+    fn jobs_of(&mut self, index: usize, unit: &Unit<'a>) -> Vec<Job> {
+        let pools = self.pools;
+        let mut offers: Vec<Offer> = pools.iter().map(|pool| unit.offer(pool)).collect();
+        let size = unit.size().unwrap_or(0);
+        let holds_all = |(offer, pool): (&Offer, &PoolWork<'_>)| {
+            offer.nodes <= pool.max_nodes
+                && offer.held.iter().copied().fold(0, u32::saturating_add) >= size
+        };
+        let homes: Vec<bool> = offers.iter().zip(pools).map(holds_all).collect();
+        let is_split = !homes.contains(&true);
+        let is_possible = !is_split || obstacle(unit, pools, &offers).is_none();
+        for (at, (offer, pool)) in offers.iter_mut().zip(pools).enumerate() {
+            if !is_split && !homes[at] {
+                refuse(offer, "a pool that can hold all of its Pods");
+            } else if is_possible && unit.is_postponed(pool, offer) {
+                let nodes = offer.nodes.min(pool.max_nodes);
+                self.shares[at][index] = nodes;
+                refuse(offer, &format!("the next attempt to launch {nodes} machines together"));
+            }
+        }
+        if let Some(why) = obstacle(unit, pools, &offers) {
+            let why = if is_possible { "another pool's next attempt".to_owned() } else { why };
+            self.exclude_gang(unit, &offers, &why);
+            return Vec::new();
+        }
+        let (mut jobs, mut held) = (Vec::new(), vec![0; unit.parts.len()]);
+        if size > 1 && !is_split {
+            let options: Vec<_> =
+                offers.iter().enumerate().filter_map(|(at, one)| Some((at, whole(one)?))).collect();
+            // A gang that fits on one machine may share it, so its Pods are placed separately.
+            if let Some((at, _)) = options.first().filter(|(_, placement)| placement.nodes > 1) {
+                held.clone_from(&offers[*at].held);
+                jobs.push(Job { unit: index, is_split, left: 1, options });
+            }
+        }
+        for (at, part) in unit.parts.iter().enumerate().filter(|(at, one)| one.count > held[*at]) {
+            let fits = offers.iter().map(|offer| offer.fits[at].clone()).collect();
+            jobs.extend(self.classify(index, part, fits).map(|job| Job {
+                left: job.left.saturating_sub(held[at]),
+                is_split,
+                ..job
+            }));
+        }
+        jobs
+    }
+
+    /// Lists a gang once in each pool that it selects, with that pool's own reason if it has one.
+    fn exclude_gang(&mut self, unit: &Unit<'_>, offers: &[Offer], why: &str) {
+        for ((offer, pool), demand) in offers.iter().zip(self.pools).zip(&mut self.demands) {
+            match offer.fits.iter().max() {
+                Some(Fit::No(own)) => demand.exclude(pool, unit.first(), 1, own),
+                Some(Fit::Yes(_) | Fit::Unknown) => demand.exclude(pool, unit.first(), 1, why),
+                Some(Fit::Elsewhere(_)) | None => {}
+            }
+        }
+    }
+
+    /// Returns the pending work with its possible placements if it fits a pool. If it fits none,
+    /// records the reason and returns `None`.
+    fn classify(&mut self, unit: usize, work: &'a WaitingWork, fits: Vec<Fit>) -> Option<Job> {
+        let (pools, demands) = (self.pools, &mut self.demands);
     match fits.iter().max()? {
         Fit::Yes(_) => {
             let option = |(at, fit)| if let Fit::Yes(one) = fit { Some((at, one)) } else { None };
             let options: Vec<_> = fits.into_iter().enumerate().filter_map(option).collect();
-            let (left, quota) = taken.take(work);
+            let (left, quota) = self.taken.take(work);
             if let (Some(quota), Some((at, _))) = (quota, options.first()) {
                 demands[*at].exclude(&pools[*at], work, work.count - left, quota);
             }
-            return Some(Job { left, options });
+            return Some(Job { unit, is_split: false, left, options });
         }
         Fit::Unknown => {
             for at in (0..pools.len()).filter(|at| fits[*at] == Fit::Unknown) {
@@ -172,20 +270,45 @@ fn classify<'a>(
     None
 }
 
-/// Marks a gang-scheduled job as not fitting if it could not start even with every eligible pool at
-/// `max_nodes`.
-fn limit_gang(work: &WaitingWork, pools: &[PoolWork<'_>], fits: &mut [Fit]) {
-    let Some(size) = work.gang.and_then(|gang| gang.size) else { return };
-    let room = |(fit, pool): (&Fit, &PoolWork<'_>)| match fit {
-        Fit::Yes(placement) => placement.per_node().saturating_mul(pool.max_nodes),
-        Fit::Unknown => u32::MAX,
-        Fit::No(_) | Fit::Elsewhere(_) => 0,
-    };
-    let (size, room) =
-        (size.min(work.count), fits.iter().zip(pools).map(room).fold(0, u32::saturating_add));
-    for fit in fits.iter_mut().filter(|fit| size > room && matches!(fit, Fit::Yes(_))) {
-        *fit = Fit::No(format!(
-            "room for a gang of {size} Pods, but only {room} fit within max_nodes"
-        ));
+}
+
+fn refuse(offer: &mut Offer, why: &str) {
+    for fit in offer.fits.iter_mut().filter(|fit| fit.placement().is_some()) {
+        *fit = Fit::No(why.to_owned());
     }
+}
+
+/// Returns the placement of a gang as one job that has its machines to itself.
+fn whole(offer: &Offer) -> Option<Placement> {
+    let capacity = offer.fits.iter().find_map(Fit::placement)?.capacity.clone();
+    Some(Placement { nodes: offer.nodes, request: capacity.clone(), capacity })
+}
+
+/// Returns what a gang waits for if it could not start even with every pool at `max_nodes`.
+fn obstacle(unit: &Unit<'_>, pools: &[PoolWork<'_>], offers: &[Offer]) -> Option<String> {
+    let size = unit.size()?;
+    let mut parts: Vec<usize> = (0..unit.parts.len()).collect();
+    let fits = |at: usize| offers.iter().map(move |offer| &offer.fits[at]);
+    parts.sort_by_key(|at| fits(*at).find_map(Fit::placement).map(Placement::per_node));
+    let mut packings = vec![Packing::default(); pools.len()];
+    let (mut room, mut refusal) = (0_u32, None);
+    for at in parts {
+        let mut left = unit.parts[at].count;
+        for ((fit, pool), packing) in fits(at).zip(pools).zip(&mut packings) {
+            match fit {
+                Fit::Yes(placement) => left -= packing.place(placement, left, pool.max_nodes),
+                Fit::Unknown => left = 0,
+                Fit::No(_) | Fit::Elsewhere(_) => {}
+            }
+        }
+        match fits(at).max()? {
+            // These Pods may run on nodes that belong to no pool.
+            Fit::Elsewhere(_) => left = 0,
+            Fit::No(why) => refusal = Some(why),
+            Fit::Yes(_) | Fit::Unknown => {}
+        }
+        room = room.saturating_add(unit.parts[at].count - left);
+    }
+    let too_large = || format!("room for a gang of {size} Pods, but only {room} fit within max_nodes");
+    (room < size).then(|| refusal.cloned().unwrap_or_else(too_large))
 }

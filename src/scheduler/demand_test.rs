@@ -1,5 +1,5 @@
 use crate::{
-    Demand, Gang, PoolWork, Quota, Snapshot, WaitingWork, demands,
+    Demand, Gang, PoolWork, Quota, Rank, Snapshot, WaitingWork, demands,
     fit_test::{GPU, pool, shape, work},
 };
 
@@ -97,4 +97,48 @@ fn gang_scheduled_job_adds_demand_only_if_the_pools_can_fit_its_minimum_member_c
     assert_eq!(nodes(vec![gang(Some(12))], &[pool(None)]), [0]);
     assert_eq!(nodes(vec![gang(Some(10))], &[pool(None)]), [12]);
     assert_eq!(nodes(vec![gang(Some(12))], &[pool(None), pool(None)]), [10, 2]);
+}
+
+fn gang(id: &str, size: u32, pods: u32, gpus: u64) -> WaitingWork {
+    WaitingWork { id: id.to_owned(), gang: Some(Gang { size: Some(size) }), ..jobs(pods, 1, gpus) }
+}
+
+fn gangs(demand: &Demand) -> Vec<(&str, u32)> {
+    demand.gangs.iter().map(|gang| (gang.job.as_str(), gang.nodes)).collect()
+}
+
+#[test]
+fn gang_stays_in_one_pool_unless_none_can_hold_it() {
+    let pools = [PoolWork { present_nodes: 1, free_nodes: 3, ..pool(None) }, pool(None)];
+    assert_eq!(nodes(vec![gang("a", 4, 4, 8)], &pools), [0, 4]);
+    let found = demand(vec![gang("a", 12, 12, 8)], &pools);
+    assert_eq!([gangs(&found[0]), gangs(&found[1])], [[("a", 3)], [("a", 9)]]);
+}
+
+#[test]
+fn members_of_a_gang_share_machines_and_so_do_small_gangs() {
+    for (waiting, expected) in [
+        (vec![gang("a", 4, 1, 2), gang("a", 4, 3, 6)], 3),
+        (vec![gang("a", 3, 4, 4)], 2),
+        (vec![gang("a", 2, 2, 2), gang("b", 2, 2, 2)], 1),
+        (vec![gang("a", 4, 1, 16), gang("a", 4, 3, 8)], 0),
+        (vec![gang("a", 12, 6, 7), gang("a", 12, 6, 8)], 0),
+    ] {
+        assert_eq!(nodes(waiting.clone(), &[pool(None)]), [expected], "{waiting:?}");
+    }
+}
+
+#[test]
+fn multi_node_jobs_are_listed_in_queue_order_and_count_only_up_to_the_gang_limit() {
+    let ranked = |priority, at, work| WaitingWork { rank: Rank::new(priority, at), ..work };
+    let waiting = vec![
+        ranked(0, 2, gang("a", 2, 2, 8)),
+        ranked(0, 1, gang("b", 4, 4, 8)),
+        ranked(5, 3, jobs(1, 3, 8)),
+        jobs(1, 1, 8),
+    ];
+    for (gang_limit, expected) in [(None, 10), (Some(3), 6), (Some(0), 1)] {
+        let found = demand(waiting.clone(), &[PoolWork { gang_limit, ..pool(None) }]).remove(0);
+        assert_eq!((found.nodes, gangs(&found)), (expected, vec![("job", 3), ("b", 4), ("a", 2)]));
+    }
 }

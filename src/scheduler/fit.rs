@@ -36,6 +36,10 @@ pub struct PoolWork<'a> {
     pub present_nodes: u32,
     /// Whether the pool needs machines that it cannot launch.
     pub is_stalled: bool,
+    /// Whether the pool launches nothing for pending work, because its last machines ran none.
+    pub is_backing_off: bool,
+    /// Jobs that need more machines at once do not count, because the pool could not get that many.
+    pub gang_limit: Option<u32>,
     /// The scheduler's reason, by job ID, for work that stayed pending despite idle nodes.
     pub unplaceable: BTreeMap<String, String>,
 }
@@ -52,6 +56,12 @@ pub(crate) enum Fit {
     /// scheduler.
     Unknown,
     Yes(Placement),
+}
+
+impl Fit {
+    pub(crate) fn placement(&self) -> Option<&Placement> {
+        if let Self::Yes(placement) = self { Some(placement) } else { None }
+    }
 }
 
 /// How one job occupies a pool's nodes.
@@ -90,6 +100,9 @@ impl PoolWork<'_> {
             (_, Some(why)) => Fit::No(why.clone()),
             (Fit::Yes(_) | Fit::Unknown, _) if self.unplaceable.contains_key(&work.id) => {
                 Fit::No("an unknown requirement (it stayed pending despite idle nodes)".to_owned())
+            }
+            (Fit::Yes(_) | Fit::Unknown, _) if self.is_backing_off => {
+                Fit::No("the end of the pool's backoff (its last machines ran no work)".to_owned())
             }
             (fit, None) => fit,
         }

@@ -3,7 +3,9 @@
 
 use std::{collections::BTreeMap, time::Duration};
 
-use crate::{Gang, PoolWork, SchedulerNode, WaitingWork, fit::Fit};
+use navarch_proto::fleet::JobBackoff;
+
+use crate::{PoolWork, SchedulerNode, WaitingWork, fit::Fit, unit::units};
 
 /// How long a job that stayed pending despite idle nodes is excluded from autoscaling demand after
 /// the pool's last idle node is gone. This time doubles with each recurrence, as does the time that
@@ -28,10 +30,9 @@ struct Observation {
     count: u32,
     /// The time since which the pool has had enough idle nodes for the job.
     enough_idle_since_ms: Option<u64>,
-    /// How many times the job stayed pending although the pool had enough idle nodes.
-    failures: u32,
-    /// The time until which the job is excluded from demand, and the scheduler's pending reason.
-    pause: Option<(u64, String)>,
+    /// The last time that the job stayed pending although the pool had enough idle nodes.
+    backoff: JobBackoff,
+    is_excluded: bool,
 }
 
 /// A pending job that may fit the pool. It combines all pending work with the same ID.
@@ -45,11 +46,28 @@ struct Candidate<'a> {
 }
 
 impl IdleCheck {
+    /// Continues with the [`Self::backoffs`] of an earlier check.
+    pub fn resume(backoffs: &BTreeMap<String, JobBackoff>, now_ms: u64) -> Self {
+        let job = |backoff: &JobBackoff| Observation {
+            first_seen_ms: backoff.since_ms,
+            is_excluded: now_ms < backoff.until_ms,
+            backoff: backoff.clone(),
+            ..Observation::default()
+        };
+        let jobs = backoffs.iter().map(|(id, backoff)| (id.clone(), job(backoff))).collect();
+        Self { jobs, ..Self::default() }
+    }
+
+    /// Returns the last backoff of each pending job that has had one, by job ID.
+    pub fn backoffs(&self) -> impl Iterator<Item = (&String, &JobBackoff)> {
+        self.jobs.iter().map(|(id, job)| (id, &job.backoff)).filter(|(_, one)| one.failures > 0)
+    }
+
     /// Returns the scheduler's pending reason for each job that stayed pending despite idle nodes,
     /// by job ID.
     pub fn unplaceable(&self) -> BTreeMap<String, String> {
-        let paused = self.jobs.iter().filter_map(|(id, job)| Some((id, &job.pause.as_ref()?.1)));
-        paused.map(|(id, reason)| (id.clone(), reason.clone())).collect()
+        let excluded = self.jobs.iter().filter(|(_, job)| job.is_excluded);
+        excluded.map(|(id, job)| (id.clone(), job.backoff.reason.clone())).collect()
     }
 
     /// Restarts the timers of how long nodes have been idle. Call this after a gap in polling the
@@ -77,7 +95,7 @@ impl IdleCheck {
         let candidates = candidates(pool, waiting);
         self.track(&candidates, now_ms);
         let counted: Vec<_> =
-            candidates.iter().filter(|(id, _)| self.jobs[**id].pause.is_none()).collect();
+            candidates.iter().filter(|(id, _)| !self.jobs[**id].is_excluded).collect();
         // An idle node counts as available to a pending job if it became idle after the job
         // appeared, even if the job does not fit. The node may have been launched for that job, and
         // launching more like it would not help.
@@ -95,12 +113,14 @@ impl IdleCheck {
         let obstructed = u32::try_from(idle.len() - usable.len()).unwrap_or(u32::MAX);
         // Pending jobs are considered unschedulable only if enough nodes are idle for the largest
         // one. Until then, the scheduler may be reserving the idle nodes for that job.
-        let is_conclusive = count > 0 && counted.iter().all(|(_, job)| job.nodes <= count);
+        let is_collecting = |job: &Candidate<'_>| count < job.nodes && job.nodes <= pool.max_nodes;
+        let is_conclusive = count > 0 && !counted.iter().any(|(_, job)| is_collecting(job));
         let last_idle_ms = usable.into_iter().max().filter(|_| is_conclusive);
         let placement_ms = u64::try_from(placement_time.as_millis()).unwrap_or(u64::MAX);
         for (id, candidate) in &candidates {
             if let Some(job) = self.jobs.get_mut(*id) {
-                job.update_exclusion(candidate, last_idle_ms, placement_ms, now_ms);
+                let idle_ms = last_idle_ms.filter(|_| candidate.nodes <= count);
+                job.update_exclusion(candidate, idle_ms, placement_ms, now_ms);
             }
         }
         obstructed
@@ -132,21 +152,21 @@ impl Observation {
         self.enough_idle_since_ms =
             idle_ms.map(|ms| self.enough_idle_since_ms.unwrap_or(now_ms).max(ms));
         let doubled = |ms: u64, times: u32| ms.saturating_mul(1 << times.min(MAX_DOUBLINGS));
+        let failures = self.backoff.failures;
         let is_overdue = self.enough_idle_since_ms.is_some_and(|since| {
-            since.saturating_add(doubled(placement_ms, self.failures)) <= now_ms
+            since.saturating_add(doubled(placement_ms, failures)) <= now_ms
         });
-        match &mut self.pause {
-            Some((until_ms, _)) if idle_ms.is_some() => {
-                *until_ms = now_ms + doubled(FIRST_PAUSE_MS, self.failures - 1);
-            }
-            Some((until_ms, _)) if *until_ms <= now_ms => self.pause = None,
-            None if is_overdue => {
-                let reason = job.work.first().map(|work| work.reason.clone()).unwrap_or_default();
-                self.pause = Some((now_ms + doubled(FIRST_PAUSE_MS, self.failures), reason));
-                self.failures += 1;
-            }
-            _ => {}
+        if self.is_excluded && idle_ms.is_some() {
+            self.backoff.until_ms = now_ms + doubled(FIRST_PAUSE_MS, failures.saturating_sub(1));
+        } else if !self.is_excluded && is_overdue {
+            self.backoff = JobBackoff {
+                since_ms: now_ms,
+                until_ms: now_ms + doubled(FIRST_PAUSE_MS, failures),
+                failures: failures.saturating_add(1),
+                reason: job.work.first().map(|work| work.reason.clone()).unwrap_or_default(),
+            };
         }
+        self.is_excluded = now_ms < self.backoff.until_ms;
     }
 }
 
@@ -155,27 +175,22 @@ fn candidates<'a>(
     waiting: &'a [WaitingWork],
 ) -> BTreeMap<&'a str, Candidate<'a>> {
     let mut all: BTreeMap<&str, Candidate<'_>> = BTreeMap::new();
-    for work in waiting {
-        let placement = match pool.fit(work) {
-            Fit::Yes(placement) => Some(placement),
-            Fit::Unknown => None,
-            Fit::No(_) | Fit::Elsewhere(_) => continue,
-        };
-        let job = all.entry(&work.id).or_default();
-        job.nodes = match (&placement, work.gang) {
-            (None, _) => job.nodes.max(1),
-            (Some(one), None) => job.nodes.max(one.nodes),
-            (Some(one), Some(Gang { size })) => {
-                let members = work.count.min(size.unwrap_or(u32::MAX));
-                let nodes = job.nodes.saturating_add(members.div_ceil(one.per_node()));
-                // A gang-scheduled job of known size may need more than this pool's `max_nodes`,
-                // because it can also be waiting for nodes in another pool.
-                if size.is_some() { nodes } else { nodes.min(pool.max_nodes) }
+    for unit in units(waiting) {
+        let offer = unit.offer(pool);
+        if unit.is_postponed(pool, &offer) {
+            continue;
+        }
+        // A gang may need more than `max_nodes`, because it can also wait for another pool.
+        let nodes = if unit.size().is_some() { offer.nodes } else { offer.nodes.min(pool.max_nodes) };
+        for (&work, fit) in unit.parts.iter().zip(&offer.fits) {
+            if matches!(fit, Fit::Yes(_) | Fit::Unknown) {
+                let job = all.entry(&work.id).or_default();
+                job.nodes = job.nodes.max(nodes).max(1);
+                job.is_certain |= fit.placement().is_some();
+                job.count = job.count.saturating_add(work.count);
+                job.work.push(work);
             }
-        };
-        job.is_certain |= placement.is_some();
-        job.count = job.count.saturating_add(work.count);
-        job.work.push(work);
+        }
     }
     all
 }

@@ -9,6 +9,7 @@
 //! | `waiting` | [`WaitingWork`]: what pending work requires |
 //! | `shape` | [`learn`]: what the scheduler can place on a pool's nodes |
 //! | `fit` | whether pending work fits a pool |
+//! | `unit` | which pending work starts together, and on how many machines |
 //! | `demand`, `packing` | [`demands`]: how many machines each pool needs for pending work |
 //! | `idle_check` | [`IdleCheck`]: which work keeps waiting beside idle nodes |
 //! | `finished` | [`count_results`]: the jobs and failures of each node |
@@ -38,6 +39,7 @@ mod ownership;
 mod packing;
 mod shape;
 pub mod slurm;
+mod unit;
 mod waiting;
 mod work;
 
@@ -51,6 +53,6 @@ pub use self::{
     idle_check::IdleCheck,
     ownership::{DriverUpgrade, NodeConditions, NodeEvent, OwnerRequest, Ownership},
     shape::learn,
-    waiting::{Gang, Operator, Quota, Requirement, Resources, Toleration, WaitingWork},
+    waiting::{Gang, Operator, Quota, Rank, Requirement, Resources, Toleration, WaitingWork},
     work::{Owner, Signal, Work},
 };

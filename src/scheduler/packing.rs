@@ -24,6 +24,9 @@ struct Group {
 impl Packing {
     /// Places up to `count` jobs without exceeding `limit` nodes. Returns the number placed.
     pub(crate) fn place(&mut self, job: &Placement, count: u32, limit: u32) -> u32 {
+        if count == 0 {
+            return 0;
+        }
         let mut left = count;
         let mut filled = Vec::new();
         for group in self.open.iter_mut().filter(|group| group.nodes_per_set == job.nodes) {
@@ -36,7 +39,14 @@ impl Packing {
         let empty = Group { sets, nodes_per_set: job.nodes, free: job.capacity.clone() };
         let used = fill(&empty, job, job.per_node(), &mut left, &mut filled);
         self.nodes = self.nodes.saturating_add(used.saturating_mul(job.nodes));
-        self.open.extend(filled);
+        for new in filled {
+            let is_same =
+                |one: &&mut Group| one.nodes_per_set == new.nodes_per_set && one.free == new.free;
+            match self.open.iter_mut().find(is_same) {
+                Some(same) => same.sets = same.sets.saturating_add(new.sets),
+                None => self.open.push(new),
+            }
+        }
         self.open.retain(|group| group.sets > 0);
         self.open.drain(..self.open.len().saturating_sub(MAX_OPEN));
         count - left

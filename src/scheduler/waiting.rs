@@ -1,6 +1,6 @@
 //! The resource, label and quota requirements of pending work.
 
-use std::{collections::BTreeMap, fmt};
+use std::{cmp::Reverse, collections::BTreeMap, fmt};
 
 use navarch_proto::fleet::Taint;
 
@@ -32,6 +32,8 @@ pub struct WaitingWork {
     pub is_exclusive: bool,
     /// Set if the jobs must start together with all other pending work that has the same `id`.
     pub gang: Option<Gang>,
+    /// The place of a multi-node job in the scheduler's queue.
+    pub rank: Rank,
     /// The node selector terms, each a list of label requirements. A node must match at least one
     /// term. An empty list matches any node.
     pub node_selector: Vec<Vec<Requirement>>,
@@ -65,8 +67,19 @@ pub struct Quota {
 /// A group of Pods that start together or not at all.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Gang {
-    /// The minimum number of Pods that must start together, if known.
+    /// How many of the pending Pods must start together. `None` if they may not be a gang at all.
     pub size: Option<u32>,
+}
+
+/// A place in a scheduler's queue. The lowest is first.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Rank(Reverse<i64>, u64);
+
+impl Rank {
+    /// Orders by `priority`, and then by `submitted`, which is a time or a sequence number.
+    pub fn new(priority: i64, submitted: u64) -> Self {
+        Self(Reverse(priority), submitted)
+    }
 }
 
 /// A requirement on one label of a node. Source: "Node affinity" in "Assigning Pods to Nodes",

@@ -4,18 +4,24 @@ use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 
 use navarch_fleet::{EventKind, Feature, FleetState, scales_by_demand};
 use navarch_proto::fleet::{
-    LearnedShapes, NotifierSpec, PoolDemand, PoolSpec, RecordPoolDemand, proposal::Kind,
+    DemandBackoffs, JobBackoff, LearnedShapes, NotifierSpec, PoolDemand, PoolSpec, RecordPoolDemand, proposal::Kind,
 };
-use navarch_scheduler::{Demand, IdleCheck, PoolWork, demands};
+use navarch_scheduler::{Demand, IdleCheck, PoolWork, Scheduler, demands};
 
 use super::{
     capacity::{Usage, current_instances, gpus_per_node, partition},
     view::SchedulerView,
+    waste,
 };
 
 /// Maximum number of reasons for pending jobs, other than a lack of machines, that the demand
 /// summary lists.
 const NAMED: usize = 3;
+/// The maximum numbers of a pool's waiting gangs and of its jobs' backoffs in the replicated state.
+const MAX_GANGS: usize = 32;
+const MAX_BACKOFFS: usize = 64;
+/// A job's backoff grows while nodes stay idle. It is recorded again when it has grown this much.
+const BACKOFF_STEP_MS: u64 = 60_000;
 
 /// What the leader has learned about the pools of one scheduler, by pool name.
 #[derive(Default)]
@@ -23,7 +29,49 @@ pub(super) struct PoolMemories {
     /// Each pool's node shapes (resources, labels and taints). From feature level 2 on, each poll
     /// starts from the shapes in the replicated state.
     shapes: BTreeMap<String, LearnedShapes>,
-    checks: BTreeMap<String, IdleCheck>,
+    attempts: BTreeMap<String, Attempts>,
+}
+
+/// What has become of a pool's launches for waiting work. From feature level 3 on, a new leader
+/// continues with the backoffs in the replicated state.
+struct Attempts {
+    check: IdleCheck,
+    backoffs: DemandBackoffs,
+}
+
+impl Attempts {
+    fn resume(fleet: &FleetState, pool: &str, now_ms: u64) -> Self {
+        let backoffs = fleet.pool(pool).map(|pool| (*pool.backoffs).clone()).unwrap_or_default();
+        Self { check: IdleCheck::resume(&backoffs.jobs, now_ms), backoffs }
+    }
+
+    /// Updates the backoffs from a poll, and enters them and the usable machines in `work`.
+    fn observe(
+        &mut self,
+        fleet: &FleetState,
+        pool: &PoolSpec,
+        view: &SchedulerView,
+        work: &mut PoolWork<'_>,
+        usage: &mut Usage<'_>,
+        placement_time: Duration,
+    ) {
+        let (waiting, now_ms) = (&view.snapshot.waiting, view.at_ms);
+        let obstructed = self.check.observe(work, &usage.idle, waiting, placement_time, now_ms);
+        let jobs = || self.check.backoffs().take(MAX_BACKOFFS);
+        let is_known = |(id, job): (&String, &JobBackoff)| {
+            let known = self.backoffs.jobs.get(id);
+            known.is_some_and(|known| known.until_ms.abs_diff(job.until_ms) < BACKOFF_STEP_MS)
+        };
+        if jobs().count() != self.backoffs.jobs.len() || !jobs().all(is_known) {
+            self.backoffs.jobs = jobs().map(|(id, job)| (id.clone(), job.clone())).collect();
+        }
+        waste::observe(&mut self.backoffs, fleet, &pool.name, view);
+        usage.unusable += obstructed;
+        work.present_nodes = usage.present.saturating_sub(obstructed);
+        work.free_nodes = pool.max_nodes.saturating_sub(usage.busy + usage.held + usage.unusable);
+        work.unplaceable = self.check.unplaceable();
+        work.is_backing_off = self.backoffs.waste.is_some_and(|one| now_ms < one.until_ms);
+    }
 }
 
 /// Returns the pools that autoscale on the job demand reported by the scheduler `spec`.
@@ -46,14 +94,21 @@ impl PoolMemories {
                 pool.filter(|_| kinds.iter().any(|kind| kind.as_str() == event.kind))
             {
                 self.shapes.remove(pool);
-                self.checks.remove(pool);
+                self.attempts.remove(pool);
             }
         }
     }
 
     /// Resets the nodes' idle timers after a failed scheduler poll.
     pub(super) fn interrupt(&mut self) {
-        self.checks.values_mut().for_each(IdleCheck::interrupt);
+        self.attempts.values_mut().for_each(|one| one.check.interrupt());
+    }
+
+    /// Checks whether machines that seem unused have run jobs between two polls.
+    pub(super) async fn find_short_jobs(&mut self, fleet: &FleetState, view: &SchedulerView, scheduler: &dyn Scheduler) {
+        for (pool, attempts) in &mut self.attempts {
+            waste::find_short_jobs(&mut attempts.backoffs, fleet, pool, view, scheduler).await;
+        }
     }
 
     /// Returns how many machines the jobs need in each pool of the scheduler `spec`.
@@ -86,36 +141,29 @@ impl PoolMemories {
                 gpus_per_node: gpus_per_node(fleet, pool, current),
                 max_nodes: pool.max_nodes,
                 is_stalled: is_stalled(fleet, pool) || view.doubt(Some(&pool.name)).is_some(),
+                gang_limit: fleet.pool(&pool.name).and_then(|pool| pool.gang_limit()),
                 ..PoolWork::default()
             };
-            let check = self.checks.entry(pool.name.clone()).or_default();
-            let obstructed = check.observe(
-                &work,
-                &usage.idle,
-                &view.snapshot.waiting,
-                placement_time,
-                view.at_ms,
-            );
-            usage.unusable += obstructed;
-            work.present_nodes = usage.present.saturating_sub(obstructed);
-            work.free_nodes =
-                pool.max_nodes.saturating_sub(usage.busy + usage.held + usage.unusable);
-            work.unplaceable = check.unplaceable();
+            let resume = || Attempts::resume(fleet, &pool.name, view.at_ms);
+            let attempts = self.attempts.entry(pool.name.clone()).or_insert_with(resume);
+            attempts.observe(fleet, pool, view, &mut work, &mut usage, placement_time);
             works.push(work);
             usages.push(usage);
         }
-        let found = demands(&view.snapshot, &works).into_iter().zip(usages).zip(current);
-        let found = found.map(|((waiting, usage), current)| {
-            let nodes = Some(nodes(&waiting, &usage, !current.is_empty()));
-            let mut summary = summary(view.name, &waiting, &usage);
-            summary.extend(view.snapshot.warning.iter().map(|warning| format!(" ({warning})")));
-            PoolDemand { nodes, summary, not_counted: waiting.not_counted, ..PoolDemand::default() }
-        });
-        let unless_in_doubt = |(pool, demand): (&&PoolSpec, PoolDemand)| {
-            let unknown = |summary| PoolDemand { summary, ..PoolDemand::default() };
-            (pool.name.clone(), view.doubt(Some(&pool.name)).map_or(demand, unknown))
-        };
-        pools.iter().zip(found).map(unless_in_doubt).collect()
+        let mut all = BTreeMap::new();
+        for (at, waiting) in demands(&view.snapshot, &works).into_iter().enumerate() {
+            let name = &pools[at].name;
+            let lacks_machines = waiting.nodes.max(waiting.unknown_fit.min(1)) > works[at].present_nodes;
+            if let Some(attempts) = self.attempts.get_mut(name).filter(|_| lacks_machines) {
+                waste::begin_round(&mut attempts.backoffs, view.at_ms);
+            }
+            let demand = match view.doubt(Some(name)) {
+                Some(summary) => PoolDemand { summary, ..PoolDemand::default() },
+                None => describe(fleet, view, waiting, &usages[at], !current[at].is_empty()),
+            };
+            all.insert(name.clone(), demand);
+        }
+        all
     }
 
     /// Returns the proposals that record changes in the pools' demand and node shapes. `polled` is
@@ -140,19 +188,30 @@ impl PoolMemories {
                     && !shapes.by_location.is_empty()
                     && pool.shapes.as_deref() != Some(shapes)
             });
-            (demand.is_some() || shapes.is_some()).then(|| {
+            let backoffs = self.attempts.get(&spec.name).map(|one| &one.backoffs);
+            let backoffs = backoffs.filter(|new| fleet.supports(Feature::DemandBackoffs) && **new != *pool.backoffs);
+            (demand.is_some() || shapes.is_some() || backoffs.is_some()).then(|| {
                 let (pool, pool_revision) = (spec.name.clone(), pool.revision.0);
                 Kind::RecordPoolDemand(RecordPoolDemand {
                     pool,
                     pool_revision,
                     demand,
                     shapes: shapes.cloned(),
-                    backoffs: None,
+                    backoffs: backoffs.cloned(),
                 })
             })
         };
         pools(fleet, spec).into_iter().filter_map(record).collect()
     }
+}
+
+fn describe(fleet: &FleetState, view: &SchedulerView, waiting: Demand, usage: &Usage<'_>, has_current: bool) -> PoolDemand {
+    let nodes = Some(nodes(&waiting, usage, has_current));
+    let mut summary = summary(view.name, &waiting, usage);
+    summary.extend(view.snapshot.warning.iter().map(|warning| format!(" ({warning})")));
+    let Demand { not_counted, mut gangs, .. } = waiting;
+    gangs.truncate(if fleet.supports(Feature::DemandBackoffs) { MAX_GANGS } else { 0 });
+    PoolDemand { nodes, summary, not_counted, gangs, since_ms: 0 }
 }
 
 /// Returns whether a pool cannot launch the machines that it needs.

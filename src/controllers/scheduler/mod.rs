@@ -24,6 +24,7 @@
 //! | `removals` | finds the nodes that their owner has removed |
 //! | `node_marks`, `node_events` | publishes conditions, protection and events to the scheduler |
 //! | `demand` | the number of machines that a pool's work needs |
+//! | `waste` | stops a pool whose new machines keep being released unused |
 //! | `view` | `SchedulerView`: the result of one poll |
 //! | `node_labels` | the controller for topology labels |
 //! | `job_results` | the controller for finished jobs |
@@ -54,6 +55,7 @@ pub(crate) mod schedulers;
 pub(crate) mod silences;
 mod testimony;
 pub(crate) mod view;
+mod waste;
 pub(crate) mod workload;
 
 #[cfg(test)]
@@ -72,3 +74,5 @@ mod modes_test;
 mod readiness_test;
 #[cfg(test)]
 mod scheduling_test;
+#[cfg(test)]
+mod waste_test;

@@ -114,6 +114,7 @@ impl Pass {
         report.steps = 0;
         if let (Ok(view), Ok(scheduler)) = (view, self.scheduler.clone()) {
             self.follow(&fleet, &view, &*scheduler, &mut report).await;
+            self.memory.pools.find_short_jobs(&fleet, &view, &*scheduler).await;
             let changes = view.client_changes(&fleet, &self.spec, &self.tag);
             gpu_clients::apply(&self.leader, &*scheduler, &changes, &self.tag, &mut report).await;
             self.memory.plugins.restart(&self.leader, &view, &*scheduler, &mut report).await;

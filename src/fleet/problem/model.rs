@@ -75,7 +75,7 @@ named_enum! {
         PoolShort = "pool-short",
         /// A pool has repeatedly launched and released machines that ran no work.
         UnusedMachines = "unused-machines",
-        /// A waiting job did not start on the machines that its pool could provide.
+        /// A waiting job did not start although enough nodes were idle.
         JobNotStarting = "job-not-starting",
         /// There are too many orphans to terminate automatically.
         Orphans = "orphans",

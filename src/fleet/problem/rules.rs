@@ -47,7 +47,7 @@ pub(super) fn problems(fleet: &FleetState, now: LogTime) -> Vec<Problem> {
                 let text = format!("pool {}: {what}; {remedy}", spec.name);
                 Problem::of_pool(ProblemKind::PoolSelector, &spec.name, text).alert_after(SHORT_FOR)
             }));
-            all.extend(backoffs::pool_problem(pool, now));
+            all.extend(backoffs::pool_problem(pool));
             all.extend(
                 backoffs::job_problem(fleet, pool, now).map(|one| one.alert_after(SHORT_FOR)),
             );

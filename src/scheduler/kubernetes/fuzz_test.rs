@@ -7,6 +7,7 @@ use reqwest::StatusCode;
 use super::{
     api::{Status, decode, refused},
     devices::Devices,
+    gang::Gangs,
     node::Node,
     pod::Pod,
     waiting,
@@ -60,7 +61,7 @@ fn fuzz_kubernetes_responses_decode_or_yield_short_printable_errors() {
                     pod.role(),
                     pod.work(true, u64::MAX),
                     pod.requests(),
-                    waiting::work(&pod, None),
+                    waiting::work(&pod, &Gangs::default(), None),
                 );
             }
         }
@@ -87,7 +88,7 @@ fn fuzz_quantities_and_resource_claims_are_evaluated_without_panic() {
         let (claims, slices, classes) = ([Arc::new(claim)], [Arc::new(slice)], [Arc::new(class)]);
         let devices = Devices::new(&claims, &slices, &classes);
         node.describe(Some(&devices));
-        waiting::work(&pod, Some(&devices))
+        waiting::work(&pod, &Gangs::default(), Some(&devices))
     };
     assert!(evaluate(seed.as_bytes()).is_some());
     Target::document("kubernetes-claims", &VALUES)

@@ -11,6 +11,7 @@
 //! | `node` | a node's machine IDs and cordon state |
 //! | `pod` | which Pods count as work, and which can be rescheduled |
 //! | `waiting`, `gang`, `devices`, `quantity` | what pending Pods need |
+//! | `queued` | jobs that have no Pods yet |
 //! | `hold`, `evict`, `health`, `events` | updates to nodes and Pods |
 //! | `gpu_clients` | the GPU Operator's daemons, and the device plugin |
 //! | `owners` | autoscalers, the GPU Operator, and requests to replace a machine |
@@ -51,6 +52,8 @@ mod finished;
 #[cfg(test)]
 mod fuzz_test;
 mod gang;
+#[cfg(test)]
+mod gang_test;
 mod gpu_clients;
 #[cfg(test)]
 mod gpu_clients_test;
@@ -70,6 +73,7 @@ mod pod;
 #[cfg(test)]
 mod pod_test;
 mod quantity;
+mod queued;
 mod reader;
 mod returns;
 mod snapshot;
@@ -204,7 +208,7 @@ impl Scheduler for Kubernetes {
     async fn snapshot(&self) -> Result<Snapshot, SchedulerError> {
         let connection = self.connection()?;
         let objects = self.record(connection.reader.read(&connection.api).await)?;
-        let Objects { nodes, pods, claims, slices, classes } = objects;
+        let Objects { nodes, pods, claims, slices, classes, queued } = objects;
         let devices = match (&claims, &slices, &classes) {
             (Some(claims), Some(slices), Some(classes)) => {
                 Some(Devices::new(claims, slices, classes))
@@ -212,7 +216,7 @@ impl Scheduler for Kubernetes {
             _ => None,
         };
         let now_ms = self.options.clock.wall_ms();
-        let mut snapshot = snapshot::build(&nodes, &pods, devices.as_ref(), now_ms);
+        let mut snapshot = snapshot::build(&nodes, &pods, &queued, devices.as_ref(), now_ms);
         self.returns.mark(&mut snapshot);
         Ok(snapshot)
     }

@@ -93,6 +93,7 @@ pub(super) struct Spec {
     resource_claims: Vec<PodClaim>,
     pub tolerations: Vec<Toleration>,
     pub scheduler_name: String,
+    pub priority: i64,
     active_deadline_seconds: Option<u64>,
     termination_grace_period_seconds: Option<i64>,
 }
@@ -357,9 +358,12 @@ impl Pod {
 
     /// Returns whether the Pod uses an extended resource or a resource claim.
     pub(super) fn has_devices(&self) -> bool {
-        let containers = self.spec.containers.iter().chain(&self.spec.init_containers);
-        !self.spec.resource_claims.is_empty()
-            || containers.flat_map(|one| one.resources.limits.keys()).any(|name| is_extended(name))
+        self.spec.has_devices()
+    }
+
+    /// Returns the condition that says why the Pod has no node.
+    pub(super) fn unscheduled(&self) -> Option<&Condition> {
+        self.status.conditions.iter().find(|one| one.kind == "PodScheduled" && one.status == "False")
     }
 
     /// Returns the name of each `ResourceClaim` of the Pod, or `None` for one that has not been
@@ -394,6 +398,21 @@ impl Pod {
         add(&mut peak, &self.spec.overhead);
         peak.insert("pods".to_owned(), 1);
         peak
+    }
+}
+
+impl Spec {
+    pub(super) fn has_devices(&self) -> bool {
+        let containers = self.containers.iter().chain(&self.init_containers);
+        !self.resource_claims.is_empty()
+            || containers.flat_map(|one| one.resources.limits.keys()).any(|name| is_extended(name))
+    }
+}
+
+impl Condition {
+    /// Returns whether a scheduler has found no room for the Pod or for its gang.
+    pub(super) fn is_refusal(&self) -> bool {
+        matches!(&*self.reason, "Unschedulable" | "Schedulable")
     }
 }
 

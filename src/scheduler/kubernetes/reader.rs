@@ -21,6 +21,7 @@ use super::{
     devices::{Claim, Class, Slice},
     node::Node,
     pod::{NOT_TERMINATED, Pod},
+    queued::{Job, PodGroup, Queued, Workload},
     watch::{Collection, Object},
 };
 use crate::SchedulerError;
@@ -29,6 +30,9 @@ use crate::SchedulerError;
 /// one list of all Pods replaces the lists for each node.
 const REQUESTS: usize = 16;
 
+/// The API groups and versions of the Pod groups of Volcano, KAI and the coscheduling plugin.
+const POD_GROUPS: [(&str, &str); 3] = [("scheduling.volcano.sh", "v1beta1"), ("scheduling.run.ai", "v2alpha2"), ("scheduling.x-k8s.io", "v1alpha1")];
+
 /// The objects from which a snapshot is built, sorted by namespace and name.
 pub(super) struct Objects {
     pub nodes: Vec<Arc<Node>>,
@@ -36,6 +40,7 @@ pub(super) struct Objects {
     pub claims: Option<Vec<Arc<Claim>>>,
     pub slices: Option<Vec<Arc<Slice>>>,
     pub classes: Option<Vec<Arc<Class>>>,
+    pub queued: Queued,
 }
 
 pub(super) struct Reader {
@@ -44,6 +49,10 @@ pub(super) struct Reader {
     claims: Cache<Claim>,
     slices: Cache<Slice>,
     classes: Cache<Class>,
+    jobs: Cache<Job>,
+    groups: [Cache<PodGroup>; 3],
+    /// The same objects in two versions of Kueue's API, the newer one first.
+    workloads: [Cache<Workload>; 2],
     /// The nodes that Navarch has modified and whose cached copy may be outdated, each with the
     /// number of writes.
     written: Mutex<BTreeMap<String, u64>>,
@@ -54,7 +63,7 @@ pub(super) struct Reader {
 
 impl Reader {
     pub(super) fn new(api: &Api) -> Self {
-        let core = |plural, selector| Collection { group: "", plural, selector };
+        let core = |plural, selector| Collection { group: "", version: "v1", plural, selector };
         let nodes = Source {
             collection: core("nodes", ""),
             is_optional: false,
@@ -65,9 +74,12 @@ impl Reader {
         Self {
             nodes: Cache::new(api.transport(), nodes),
             pods: Cache::new(api.transport(), pods),
-            claims: device_cache(api, "resourceclaims"),
-            slices: device_cache(api, "resourceslices"),
-            classes: device_cache(api, "deviceclasses"),
+            claims: optional_cache(api, "resource.k8s.io", "v1", "resourceclaims"),
+            slices: optional_cache(api, "resource.k8s.io", "v1", "resourceslices"),
+            classes: optional_cache(api, "resource.k8s.io", "v1", "deviceclasses"),
+            jobs: optional_cache(api, "batch", "v1", "jobs"),
+            groups: POD_GROUPS.map(|(group, version)| optional_cache(api, group, version, "podgroups")),
+            workloads: ["v1beta2", "v1beta1"].map(|version| optional_cache(api, "kueue.x-k8s.io", version, "workloads")),
             written: Mutex::default(),
             confirmed: tokio::sync::Mutex::default(),
         }
@@ -82,16 +94,34 @@ impl Reader {
     pub(super) async fn read(&self, api: &Api) -> Result<Objects, SchedulerError> {
         let mut confirmed = self.confirmed.lock().await;
         api.probe().await?;
-        let (mut nodes, mut pods, claims, slices, classes) = tokio::try_join!(
+        let (mut nodes, mut pods, claims, slices, classes, queued) = tokio::try_join!(
             self.nodes.read(),
             self.pods.read(),
             read_optional(&self.claims),
             read_optional(&self.slices),
             read_optional(&self.classes),
+            self.read_queued(),
         )?;
         self.reread_written(api, &mut nodes).await?;
         confirm_cordons(api, &nodes, &mut pods, &mut confirmed).await?;
-        Ok(Objects { nodes: objects(&nodes), pods: objects(&pods), claims, slices, classes })
+        Ok(Objects { nodes: objects(&nodes), pods: objects(&pods), claims, slices, classes, queued })
+    }
+
+    async fn read_queued(&self) -> Result<Queued, SchedulerError> {
+        let workloads = async {
+            match read_optional(&self.workloads[0]).await {
+                Ok(None) => read_optional(&self.workloads[1]).await,
+                found => found,
+            }
+        };
+        let groups: Vec<_> = self.groups.iter().map(read_optional).collect();
+        let groups = futures::future::try_join_all(groups);
+        let (jobs, workloads, groups) = tokio::try_join!(read_optional(&self.jobs), workloads, groups)?;
+        Ok(Queued {
+            jobs: jobs.unwrap_or_default(),
+            workloads: workloads.unwrap_or_default(),
+            groups: groups.into_iter().flatten().flatten().collect(),
+        })
     }
 
     /// Rereads from the API server the cached nodes that may predate one of Navarch's writes.
@@ -126,12 +156,12 @@ impl Reader {
     }
 }
 
-/// Returns a cache for a resource type of dynamic resource allocation.
-fn device_cache<T>(api: &Api, plural: &'static str) -> Cache<T>
+/// Returns a cache for a resource type that the cluster may lack, or may forbid Navarch to read.
+fn optional_cache<T>(api: &Api, group: &'static str, version: &'static str, plural: &'static str) -> Cache<T>
 where
     T: DeserializeOwned + Send + Sync + 'static,
 {
-    let collection = Collection { group: "resource.k8s.io", plural, selector: "" };
+    let collection = Collection { group, version, plural, selector: "" };
     let source = Source { collection, is_optional: true, is_significant: |_, _| true };
     Cache::new(api.transport(), source)
 }

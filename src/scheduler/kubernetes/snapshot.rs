@@ -5,7 +5,7 @@ use std::{
     sync::Arc,
 };
 
-use super::{devices::Devices, gpu_clients, node::Node, pod::Pod, waiting};
+use super::{devices::Devices, gang::{self, Gangs}, gpu_clients, node::Node, pod::Pod, queued::Queued, waiting};
 use crate::{
     SchedulerNode, Snapshot, WaitingWork, Work,
     waiting::{add, subtract},
@@ -16,29 +16,41 @@ use crate::{
 pub(super) fn build(
     nodes: &[Arc<Node>],
     pods: &[Arc<Pod>],
+    queued: &Queued,
     devices: Option<&Devices<'_>>,
     now_ms: u64,
 ) -> Snapshot {
     let mut nodes: Vec<SchedulerNode> = nodes.iter().map(|node| node.describe(devices)).collect();
     let names = nodes.iter().enumerate().map(|(index, node)| (node.name.clone(), index));
     let names: HashMap<String, usize> = names.collect();
-    // Pending Pods with the same owner and equal requirements are counted together, with the first
-    // Pod's pending reason.
-    let mut pending: BTreeMap<WaitingWork, (u32, String)> = BTreeMap::new();
     for pod in pods {
-        if pod.spec.node_name.is_empty() {
-            let Some(mut work) = waiting::work(pod, devices) else { continue };
-            // A Pod counts as waiting for preemption only if its nominated node still exists and
-            // responds. Source: kubernetes/autoscaler#3846.
-            let nominated = names.get(&pod.status.nominated_node_name);
-            if nominated.is_some_and(|index| nodes[*index].is_responding) {
-                work.not_for_machines = Some("preemption of lower-priority Pods".to_owned());
-            }
-            let reason = std::mem::take(&mut work.reason);
-            pending.entry(work).or_insert((0, reason)).0 += 1;
-        } else if let Some(index) = names.get(&pod.spec.node_name) {
-            // A Pod whose node is not known yet appears in the next snapshot.
+        // A Pod whose node is not known yet appears in the next snapshot.
+        if let Some(index) = names.get(&pod.spec.node_name) {
             add_pod(&mut nodes[*index], pod, now_ms);
+        }
+    }
+    // A Pod waits for preemption only if its nominated node still exists and responds (source:
+    // kubernetes/autoscaler#3846). A member of a gang is also nominated for a free node while it
+    // waits for the others.
+    let preempts = |pod: &Pod| {
+        let node = names.get(&pod.status.nominated_node_name).map(|index| &nodes[*index]);
+        node.is_some_and(|node| node.is_responding && (gang::name(pod).is_none() || !node.work.is_empty()))
+    };
+    let gangs = Gangs::new(pods, &queued.groups, |pod| !pod.spec.node_name.is_empty() || preempts(pod));
+    // Pending Pods of the same job with equal requirements are counted together, with the first
+    // pending reason.
+    let mut pending: BTreeMap<WaitingWork, (u32, String)> = BTreeMap::new();
+    for pod in pods.iter().filter(|pod| pod.spec.node_name.is_empty()) {
+        let Some(mut work) = waiting::work(pod, &gangs, devices) else { continue };
+        if preempts(pod) {
+            work.not_for_machines = Some("preemption of lower-priority Pods".to_owned());
+            work.gang = None;
+        }
+        let reason = std::mem::take(&mut work.reason);
+        let (count, first) = pending.entry(work).or_default();
+        *count += 1;
+        if first.is_empty() {
+            *first = reason;
         }
     }
     // Without the GPU Operator's label, only other nodes show that a plugin may be kept out.
@@ -47,7 +59,8 @@ pub(super) fn build(
         nodes.iter_mut().for_each(|node| node.gpu_clients.expects_plugin = true);
     }
     let work = |(work, (count, reason))| WaitingWork { count, reason, ..work };
-    Snapshot { nodes, waiting: pending.into_iter().map(work).collect(), warning: None }
+    let waiting = pending.into_iter().map(work).chain(queued.waiting(&gangs)).collect();
+    Snapshot { nodes, waiting, warning: None }
 }
 
 fn add_pod(node: &mut SchedulerNode, pod: &Pod, now_ms: u64) {

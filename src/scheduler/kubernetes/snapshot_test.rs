@@ -3,20 +3,20 @@ use std::sync::Arc;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::{devices::Devices, snapshot::build};
-use crate::{Gang, Snapshot};
+use super::{devices::Devices, queued::Queued, snapshot::build};
+use crate::Snapshot;
 
 const NOW_MS: u64 = 1_795_773_600_000;
 
-fn read<T: DeserializeOwned>(objects: &[Value]) -> Vec<Arc<T>> {
+pub(super) fn read<T: DeserializeOwned>(objects: &[Value]) -> Vec<Arc<T>> {
     objects.iter().map(|one| Arc::new(serde_json::from_value(one.clone()).unwrap())).collect()
 }
 
 fn snapshot(nodes: &[Value], pods: &[Value]) -> Snapshot {
-    build(&read(nodes), &read(pods), Some(&Devices::new(&[], &[], &[])), NOW_MS)
+    build(&read(nodes), &read(pods), &Queued::default(), Some(&Devices::new(&[], &[], &[])), NOW_MS)
 }
 
-fn node(ready: &str, allocatable: Value) -> Value {
+pub(super) fn node(ready: &str, allocatable: Value) -> Value {
     let conditions = json!([{ "type": "Ready", "status": ready }]);
     json!({ "metadata": { "name": "a" }, "status": { "conditions": conditions, "allocatable": allocatable } })
 }
@@ -29,7 +29,7 @@ fn pod(owner: &str, requests: Value) -> Value {
     })
 }
 
-fn pending(owner: &str, reason: &str, message: &str) -> Value {
+pub(super) fn pending(owner: &str, reason: &str, message: &str) -> Value {
     let mut pod = pod(owner, json!({ "nvidia.com/gpu": "8" }));
     let condition =
         json!({ "type": "PodScheduled", "status": "False", "reason": reason, "message": message });
@@ -72,15 +72,6 @@ fn node_selector_of_a_pod_is_added_to_each_of_its_required_node_affinity_terms()
 }
 
 #[test]
-fn volcano_pod_group_name_is_read_from_an_annotation_and_its_size_from_the_pod_status() {
-    let mut member =
-        pending("Job", "Unschedulable", "pod group is not ready, 6 Pending, 6 minAvailable");
-    member["metadata"]["annotations"] = json!({ "scheduling.k8s.io/group-name": "llm" });
-    let work = snapshot(&[], &[member]).waiting.remove(0);
-    assert_eq!((&*work.id, work.gang), ("Pod group web/llm", Some(Gang { size: Some(6) })));
-}
-
-#[test]
 fn usable_node_capacity_is_reduced_by_daemonset_pods_but_not_by_replicaset_pods() {
     let on_node = |owner: &str| {
         let mut pod = pod(owner, json!({ "cpu": "1500m" }));
@@ -100,7 +91,7 @@ fn gpu_count_of_a_node_is_unknown_if_it_uses_mig_or_resource_slices_are_unreadab
     assert_eq!(gpus(json!({ "nvidia.com/gpu": "7", "rdma/hca": "1k" })), Some(7));
     assert_eq!(gpus(json!({ "nvidia.com/gpu": "0" })), Some(0));
     assert_eq!(gpus(json!({ "nvidia.com/gpu": "4", "nvidia.com/mig-1g.10gb": "28" })), None);
-    let unreadable = build(&read(&[node("True", json!({}))]), &[], None, NOW_MS);
+    let unreadable = build(&read(&[node("True", json!({}))]), &[], &Queued::default(), None, NOW_MS);
     assert_eq!(unreadable.nodes[0].gpus, None, "the GPUs may be in resource slices");
 }
 
@@ -137,11 +128,11 @@ fn devices_in_resource_claims_and_resource_slices_are_counted_per_dra_driver() {
     pod["status"]["resourceClaimStatuses"] =
         json!([{ "name": "gpu", "resourceClaimName": "one-gpu" }]);
     let (nodes, pods) = (read(&[node("True", json!({}))]), read(&[pod]));
-    let found = build(&nodes, &pods, Some(&Devices::new(&claims, &slices, &classes)), NOW_MS);
+    let found = build(&nodes, &pods, &Queued::default(), Some(&Devices::new(&claims, &slices, &classes)), NOW_MS);
     let name = "devices of gpu.example.com";
     assert_eq!((found.waiting[0].per_node[name], found.nodes[0].gpus), (2, None));
     assert_eq!(found.nodes[0].shape.as_ref().unwrap().resources[name], 3);
-    let unreadable = build(&nodes, &pods, None, NOW_MS).waiting.remove(0).not_for_machines;
+    let unreadable = build(&nodes, &pods, &Queued::default(), None, NOW_MS).waiting.remove(0).not_for_machines;
     assert!(unreadable.unwrap().contains("cannot read"));
 }
 

@@ -2,36 +2,34 @@ use navarch_outbound::quote;
 
 use super::{
     devices::{Claimed, Devices},
-    gang,
-    pod::{Pod, Role},
+    gang::{Gangs, Membership},
+    pod::{Condition, Pod, Role, Spec},
 };
 use crate::{Operator, Requirement, WaitingWork, waiting::add};
 
-/// Returns what a Pod needs, or `None` unless it uses devices and the scheduler cannot place it.
+/// Returns what a Pod needs, or `None` unless it uses devices and the scheduler cannot place it or
+/// its gang.
 /// `devices` is `None` if Navarch cannot read the cluster's resource claims.
-pub(super) fn work(pod: &Pod, devices: Option<&Devices<'_>>) -> Option<WaitingWork> {
+pub(super) fn work(pod: &Pod, gangs: &Gangs<'_>, devices: Option<&Devices<'_>>) -> Option<WaitingWork> {
     // A DaemonSet creates a Pod for each node, so new machines would only add more pending Pods.
     if pod.is_terminating() || !pod.has_devices() || pod.role() == Role::NodeBound {
         return None;
     }
-    let mut conditions = pod.status.conditions.iter();
-    let pending = conditions.find(|one| one.kind == "PodScheduled" && one.status == "False")?;
+    let Membership { id, gang, rank, is_refused, is_incomplete } = gangs.membership(pod);
+    let pending = pod.unscheduled();
+    let message = pending.map_or("", |one| one.message.as_str());
+    let other_cause = match pending {
+        Some(one) if one.reason == "SchedulingGated" => Some("the removal of its scheduling gates"),
+        _ if !is_refused && !pending.is_some_and(Condition::is_refusal) => return None,
+        // The coscheduling plugin's message can outlast its cause.
+        _ if is_incomplete && message.contains("enough sibling pods") => Some("the rest of its Pods"),
+        _ => volume(message).or_else(|| quota(message)),
+    };
     let (claimed, missing) = match claimed(pod, devices) {
         Ok(claimed) => (claimed, None),
         Err(why) => (Claimed::default(), Some(why)),
     };
-    let other_cause = match pending.reason.as_str() {
-        "SchedulingGated" => Some("the removal of its scheduling gates"),
-        "Unschedulable" => volume(&pending.message),
-        _ => return None,
-    };
-    let (namespace, gang) = (&pod.metadata.namespace, gang::of(pod, &pending.message));
-    let id = match (gang::name(pod).filter(|_| gang.is_some()), pod.owner()) {
-        (Some(group), _) => format!("Pod group {namespace}/{}", quote(group.as_bytes())),
-        (None, Some(owner)) => format!("{} {namespace}/{}", owner.kind, owner.name),
-        (None, None) => pod.id(),
-    };
-    let reason = pending.message.split(" preemption: ").next().unwrap_or_default();
+    let reason = message.split(" preemption: ").next().unwrap_or_default();
     let mut per_node = pod.requests();
     add(&mut per_node, &claimed.resources);
     Some(WaitingWork {
@@ -41,7 +39,8 @@ pub(super) fn work(pod: &Pod, devices: Option<&Devices<'_>>) -> Option<WaitingWo
         per_node,
         is_exclusive: claimed.is_exclusive,
         gang,
-        node_selector: node_selector(pod),
+        rank,
+        node_selector: node_selector(&pod.spec),
         tolerations: pod.spec.tolerations.clone(),
         reason: if reason.is_empty() { String::new() } else { quote(reason.as_bytes()) },
         not_for_machines: other_cause.map(str::to_owned).or(missing),
@@ -68,13 +67,19 @@ fn volume(message: &str) -> Option<&'static str> {
     volume.then_some("a volume that does not exist")
 }
 
+/// Recognizes a Pod that exceeds its queue's limit. Source: the messages of KAI's scheduler.
+fn quota(message: &str) -> Option<&'static str> {
+    let texts = ["workload is over quota", "quota has reached the allowable limit"];
+    texts.iter().any(|text| message.contains(text)).then_some("its queue's quota")
+}
+
 /// Combines the Pod's node selector with each term of its required node affinity.
-fn node_selector(pod: &Pod) -> Vec<Vec<Requirement>> {
+pub(super) fn node_selector(pod: &Spec) -> Vec<Vec<Requirement>> {
     let one_of =
         |key: &str, values| Requirement { key: key.to_owned(), operator: Operator::In, values };
-    let labels = pod.spec.node_selector.iter().map(|(key, value)| one_of(key, vec![value.clone()]));
+    let labels = pod.node_selector.iter().map(|(key, value)| one_of(key, vec![value.clone()]));
     let labels: Vec<Requirement> = labels.collect();
-    let terms = &pod.spec.affinity.node_affinity.required.node_selector_terms;
+    let terms = &pod.affinity.node_affinity.required.node_selector_terms;
     if terms.is_empty() {
         return vec![labels];
     }

@@ -39,8 +39,9 @@ const SHORTEST_WATCH: Duration = Duration::from_secs(1);
 /// The objects of one resource type in all namespaces.
 #[derive(Clone, Copy)]
 pub(super) struct Collection {
-    /// The API group, which is empty for the core group. The version is always `v1`.
+    /// The API group, which is empty for the core group.
     pub group: &'static str,
+    pub version: &'static str,
     pub plural: &'static str,
     /// A field selector, or an empty string for all objects.
     pub selector: &'static str,
@@ -103,8 +104,8 @@ impl<T> Resource for Object<T> {
         collection.group.into()
     }
 
-    fn version(_: &Collection) -> Cow<'_, str> {
-        "v1".into()
+    fn version(collection: &Collection) -> Cow<'_, str> {
+        collection.version.into()
     }
 
     fn plural(collection: &Collection) -> Cow<'_, str> {

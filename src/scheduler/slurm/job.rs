@@ -8,7 +8,7 @@ use super::{
     resources::{GPU, constraint, count, generic},
 };
 use crate::{
-    Resources, Signal, WaitingWork, Work,
+    Rank, Resources, Signal, WaitingWork, Work,
     waiting::{CPU, MEMORY, raise},
 };
 
@@ -72,6 +72,8 @@ pub(super) struct Job {
     state_reason: String,
     #[serde(default)]
     restart_cnt: Number,
+    #[serde(default)]
+    priority: Number,
     #[serde(default)]
     pub(super) partition: String,
     #[serde(default)]
@@ -253,6 +255,7 @@ impl Job {
             total,
             is_exclusive: self.shared == json!(["none"]) || self.exclusive == "NODE",
             node_selector: constraint(&self.features),
+            rank: Rank::new(self.priority.count().into(), self.job_id),
             is_validated: true,
             // A component of a heterogeneous job may stay pending despite idle nodes, because it
             // waits for the other components.

@@ -70,7 +70,7 @@ pub(crate) fn forget_changed(pools: &mut [Arc<Pool>], before: &FleetSpec, after:
         let shapes = pool.shapes.clone().filter(|_| is_same);
         let follows = specs.is_some_and(|(_, new)| scales_by_demand(new));
         let demand = pool.demand.clone().filter(|_| follows);
-        let is_unchanged = is_same && specs.is_some_and(|(old, new)| old == new);
+        let is_unchanged = specs.is_some_and(|(old, new)| old == new);
         let backoffs = if is_unchanged { Arc::clone(&pool.backoffs) } else { Arc::default() };
         let launch_groups = pool.launch_groups.clone().filter(|_| is_same && follows);
         *pool = Arc::new(Pool { shapes, launch_groups, demand, backoffs, ..(**pool).clone() });

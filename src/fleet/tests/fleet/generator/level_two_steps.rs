@@ -4,7 +4,7 @@ use navarch_fleet::{Feature, RepairAction, Step};
 use navarch_proto::api::JobRecord;
 use navarch_proto::fleet::{
     AdvanceOperation, AdvanceRollout, CancelOperation, ChangeRollout, CreateOperation,
-    DemandBackoffs, LearnedShapes, NodeShape, NotReady, PoolDemand, RecordJobs, RecordPoolDemand,
+    DemandBackoffs, WastedRounds, LearnedShapes, NodeShape, NotReady, PoolDemand, RecordJobs, RecordPoolDemand,
     RecordSchedulerNodes, RemoveNodes, ReopenDrain, RetryOperation, RolloutSpec,
     SchedulerNodeRecord, StartRollout, advance_operation::Change, advance_rollout::Skip,
     proposal::Kind, remove_nodes,
@@ -125,7 +125,7 @@ fn scheduler_kind([one, two, three]: [u8; 3], node_id: String, fleet: &Fleet) ->
             demand: Some(PoolDemand { nodes: Some(three.into()), ..PoolDemand::default() }),
             shapes: Some(LearnedShapes { by_location: [("eu".to_owned(), shape)].into() }),
             backoffs: fleet.state.supports(Feature::DemandBackoffs).then(|| DemandBackoffs {
-                unused_rounds: [("eu".to_owned(), two.into())].into(),
+                waste: Some(WastedRounds { count: two.into(), ..WastedRounds::default() }),
                 ..DemandBackoffs::default()
             }),
             ..RecordPoolDemand::default()
