@@ -56,7 +56,11 @@ const TABLE: &[(Decision, &[Cause])] = &[
 type Situation = fn(&Machine, &World) -> bool;
 
 /// The situations that feature level 3 adds.
-const SITUATIONS: [(&str, Situation); 10] = [
+const SITUATIONS: [(&str, Situation); 12] = [
+    ("gang started", |one, world| world.pools[one.pool].gangs.iter().any(|gang| gang.has_started)),
+    ("unused machine of a gang released", |one, world| {
+        one.jobs == 0 && one.terminated_at == Some(world.now) && world.has_waiting_gang(one.pool)
+    }),
     ("fault during a pause of the fleet", |one, world| is_faulty(one) && world.is_fleet_paused()),
     ("external fault in observe mode", |one, world| is_faulty_in(Mode::Observe, one, world)),
     ("external fault in cordon mode", |one, world| is_faulty_in(Mode::Cordon, one, world)),

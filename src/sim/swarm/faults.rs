@@ -9,7 +9,7 @@ use super::{
     scenario::{Defect, Fault},
     setup::{Workloads, pool_name},
     time::{MINUTE, NEVER, after, end},
-    world::{GpuFault, MAINTENANCE_WINDOW, Machine, Notice, UnplaceableJobs, World},
+    world::{Gang, GpuFault, MAINTENANCE_WINDOW, Machine, Notice, UnplaceableJobs, World},
 };
 
 impl World {
@@ -53,6 +53,10 @@ impl World {
             Fault::UnplaceableJobs { count, lasts, is_evident } => {
                 let (pool, until) = (target % self.pools.len(), after(now, lasts));
                 self.pools[pool].unplaceable.push(UnplaceableJobs { count, until, is_evident });
+            }
+            Fault::Gang { nodes, lasts, returns_every } => {
+                let pool = target % self.pools.len();
+                self.pools[pool].gangs.push(Gang::new(nodes, now, lasts, returns_every));
             }
             Fault::DarkRack { lasts } => {
                 let rack = self.machines[self.select(target, |one| one.is_running(now))?].rack?;

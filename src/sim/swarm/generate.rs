@@ -24,6 +24,10 @@ const QUEUE_EVERY: u64 = 7;
 const SITE_EVERY: u64 = 4;
 /// One in this many random scenarios groups its machines into racks.
 const RACKS_EVERY: u64 = 3;
+/// One in this many random scenarios has multi-node jobs and too little capacity for some of them.
+const GANGS_EVERY: u64 = 11;
+/// How long those scenarios last, so that repeated attempts add up.
+const GANGS_DURATION: u32 = 16 * HOUR;
 /// The share of random scenarios with unusual jobs and with commands that change deadlines.
 const JOB_EVENTS_PERCENT: usize = 70;
 /// The shares of random scenarios with external pools, and with a pause of the whole fleet.
@@ -97,7 +101,7 @@ impl Scenario {
     pub fn generate(seed: u64, level: u32) -> Self {
         let dice = Dice(SharedRng::seeded(seed));
         let is_long = seed % LONG_RUN_EVERY == LONG_RUN_EVERY - 1;
-        let (duration, calm) = if is_long { (96 * HOUR, 80 * HOUR) } else { (4 * HOUR, 2 * HOUR) };
+        let (mut duration, calm) = if is_long { (96 * HOUR, 80 * HOUR) } else { (4 * HOUR, 2 * HOUR) };
         let mut setup = setup(&dice, is_long);
         let mut events = events(&dice, duration - calm);
         if level > 1 && dice.chance(40) {
@@ -144,12 +148,42 @@ impl Scenario {
             let more = (0..dice.between(1, 6)).map(|_| job_event(&dice, &events));
             events.extend(more.collect::<Vec<_>>());
         }
-        if level > 2 && !is_upgrade {
+        if level > 2 && !is_upgrade && seed % GANGS_EVERY == 3 {
+            add_gangs(&dice, &mut setup, &mut events);
+            duration = duration.max(GANGS_DURATION);
+        } else if level > 2 && !is_upgrade {
             add_level_three(&dice, &mut setup, &mut events);
         }
         events.sort_by_key(|event| event.at);
         Self { seed, level: if is_upgrade { 1 } else { level }, duration, setup, events }
     }
+}
+
+/// Makes the pools scale by a queue of multi-node jobs, in zones that may hold only part of one.
+fn add_gangs(dice: &Dice, setup: &mut Setup, events: &mut Vec<Event>) {
+    setup.workloads = Workloads::Scheduler;
+    let mut add = |at, target, fault| events.push(Event { at, target, action: Action::Fault(fault) });
+    for (index, pool) in setup.pools.iter_mut().enumerate() {
+        (pool.autoscaling, pool.reserved) = (Some(Autoscaling::Demand), false);
+        pool.min_nodes = dice.pick(&[0, 0, 1]);
+        add(dice.between(0, 2 * HOUR), index, Fault::Jobs { count: dice.between(0, 3) });
+        for _ in 0..dice.between(1, 3) {
+            let at = dice.between(WARM_UP, 2 * HOUR);
+            let gang = Fault::Gang {
+                nodes: dice.between(2, pool.nodes.clamp(2, 6)),
+                lasts: dice.pick(&[HOUR, GANGS_DURATION, GANGS_DURATION]),
+                returns_every: dice.chance(25).then(|| dice.between(8, 30) * MINUTE),
+            };
+            add(at, index, gang);
+            add(at + dice.between(10, HOUR), index, Fault::LeaderChange);
+        }
+    }
+    setup.site = Some(Site {
+        boot_minutes: dice.pick(&[2, 5, 5, 16]),
+        zones: vec![dice.pick(&[1, 2, 3]), dice.pick(&[0, 2, 12])],
+        falls_back: false,
+        single_zone: dice.chance(70),
+    });
 }
 
 /// Sometimes makes pools external, and sometimes pauses the fleet close to one of `events`.
@@ -219,6 +253,7 @@ fn site(dice: &Dice, setup: &Setup) -> Site {
         boot_minutes: dice.pick(&[5, 16, 25]),
         zones: zones.map(|machines| machines as usize).into(),
         falls_back: dice.chance(50),
+        single_zone: false,
     }
 }
 

@@ -25,6 +25,8 @@ mod error;
 #[cfg(test)]
 mod external_test;
 mod faults;
+#[cfg(test)]
+mod gang_test;
 mod generate;
 mod operator;
 mod oracle;

@@ -105,6 +105,13 @@ pub(crate) enum Fault {
         /// Whether Navarch can see from the jobs' resource requests that no machine fits them.
         is_evident: bool,
     },
+    /// A user submits a job that needs `nodes` machines at once, and gives up after `lasts`.
+    Gang {
+        nodes: u32,
+        lasts: u32,
+        /// If set, the job never starts, and is canceled and submitted again at this interval.
+        returns_every: Option<u32>,
+    },
     /// A machine's job never ends.
     EndlessJob,
     /// A machine's job ends now.

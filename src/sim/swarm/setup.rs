@@ -44,6 +44,9 @@ pub(crate) struct Site {
     pub(crate) zones: Vec<usize>,
     /// Whether a pool launches on demand once its reservation is full.
     pub(crate) falls_back: bool,
+    /// Whether each pool keeps its machines in one zone.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) single_zone: bool,
 }
 
 impl Site {
@@ -237,7 +240,8 @@ impl PoolSetup {
             entries.push(format!("{{name: {provider}}}"));
         }
         let zones = site.map(|(site, _)| format!("zones: [{}]", site.zone_names().join(", ")));
-        [format!("providers: [{}]", entries.join(", "))].into_iter().chain(zones).collect()
+        let single = site.filter(|(site, _)| site.single_zone).map(|_| "single_zone: true".to_owned());
+        [format!("providers: [{}]", entries.join(", "))].into_iter().chain(zones).chain(single).collect()
     }
 
     fn shared_lines(&self) -> Vec<String> {

@@ -9,6 +9,7 @@ mod jobs;
 mod queries;
 mod rollouts;
 mod states;
+mod waste;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -81,6 +82,8 @@ pub enum Invariant {
     OutagesAreListed,
     /// The operation of such a node makes progress, unless it has a hold or a listed problem.
     OperationsProgress,
+    /// The machines that wait for a job and never run one cost no more than a few attempts.
+    WasteIsBounded,
 }
 
 /// A violation of an invariant.
@@ -127,6 +130,8 @@ pub(crate) struct Oracle {
     /// The countdowns of each machine's job, and when they were last advanced.
     histories: BTreeMap<usize, jobs::History>,
     counted_at: u64,
+    /// When each pool's unused machine time was last counted, and its sum.
+    wasted: BTreeMap<usize, (u64, u64)>,
     /// Since when each machine in observe mode has been free of what Navarch did in another mode.
     untouched_since: BTreeMap<usize, u64>,
 }
@@ -147,6 +152,7 @@ impl Oracle {
         self.count_down(world, fleet);
         findings.extend(self.judge_rollouts(world, fleet));
         findings.extend(self.judge_external(world, fleet));
+        findings.extend((0..world.pools.len()).filter_map(|pool| self.judge_waste(world, fleet, pool)));
         findings.extend(self.judge_states(
             world,
             fleet,

@@ -235,7 +235,7 @@ fn is_unused(machine: &Machine, world: &World, fleet: &FleetState) -> Option<Fin
 }
 
 /// Returns whether the pool is currently autoscaled by its job queue.
-fn follows_queue(world: &World, fleet: &FleetState, pool: usize) -> bool {
+pub(super) fn follows_queue(world: &World, fleet: &FleetState, pool: usize) -> bool {
     let is_manual = world.now < world.pools[pool].scaled_at + HOUR;
     world.setup.pools[pool].has_queue() && !is_manual && !is_stopped(world, fleet, pool)
 }
@@ -259,6 +259,8 @@ fn is_kept_idle(machine: &Machine, world: &World, fleet: &FleetState) -> Option<
     let stand_ins = || count(&|one| !setup.auto_replace && is_interrupted(one, world.now));
     let is_kept = follows_queue(world, fleet, machine.pool)
         && is_idle(machine)
+        // The limit on waste covers the new machines that wait for a multi-node job.
+        && !(world.has_waiting_gang(machine.pool) && machine.jobs == 0)
         && count(&is_covered) == 0
         && count(&is_idle) > stand_ins()
         && target(fleet, machine.pool) > setup.min_nodes as usize + stand_ins();

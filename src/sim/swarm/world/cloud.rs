@@ -110,6 +110,9 @@ impl World {
         let (Some(site), is_reserved) = (&self.setup.site, self.setup.pools[pool].reserved) else {
             return false;
         };
+        if site.single_zone && self.members(pool).next().is_some() {
+            return false;
+        }
         (is_reserved && self.free_slots(pool) > 0)
             || ((site.falls_back || !is_reserved)
                 && site.zone_names().iter().any(|zone| self.has_room(pool, zone, false)))

@@ -3,6 +3,7 @@
 
 mod agent;
 mod cloud;
+mod gangs;
 mod machine;
 mod owner;
 mod reports;
@@ -17,6 +18,7 @@ use navarch_proto::api::NodeStatus;
 pub(crate) use self::{
     agent::Outcome,
     cloud::Cloud,
+    gangs::Gang,
     machine::{Drain, GpuFault, Hold, Job, Machine, Notice, Request},
 };
 use super::{
@@ -76,6 +78,7 @@ pub(crate) struct PoolControls {
     /// The number of waiting jobs that can run, if the pool has a queue.
     pub(crate) queue: u32,
     pub(crate) unplaceable: Vec<UnplaceableJobs>,
+    pub(crate) gangs: Vec<Gang>,
 }
 
 #[derive(Clone)]
@@ -207,6 +210,7 @@ impl World {
             }
             self.run_jobs(number, fleet);
         }
+        (0..self.pools.len()).for_each(|pool| self.start_gangs(pool, fleet));
         self.run_owners();
     }
 
