@@ -44,6 +44,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
             "notify",
             "provider",
             "scaling",
+            "scheduler",
             "store",
         ],
     ),

@@ -6,6 +6,7 @@
 //! | `faults` | GPU faults injected into the agents' kernel logs |
 //! | `policy` | in-process health policy evaluation |
 //! | `controllers` | in-process passes of the leader's controllers |
+//! | `gangs` | in-process planning for waiting multi-node jobs |
 //! | `incidents` | in-process incidents and their report |
 //! | `credentials` | in-process verification of node secrets |
 //! | `target`, `load` | the group under load; closed-loop and open-loop request drivers |
@@ -16,6 +17,7 @@ pub mod controllers;
 mod credentials;
 mod error;
 mod faults;
+mod gangs;
 mod heartbeats;
 mod histogram;
 pub mod incidents;
@@ -33,6 +35,7 @@ pub use self::{
     credentials::verification_ns,
     error::Error,
     faults::Faults,
+    gangs::gang_planning_time,
     heartbeats::Heartbeats,
     reads::Reads,
     report::{Latency, Outcome, Report},

@@ -233,43 +233,43 @@ impl<'a> Plan<'a> {
     /// records the reason and returns `None`.
     fn classify(&mut self, unit: usize, work: &'a WaitingWork, fits: Vec<Fit>) -> Option<Job> {
         let (pools, demands) = (self.pools, &mut self.demands);
-    match fits.iter().max()? {
-        Fit::Yes(_) => {
-            let option = |(at, fit)| if let Fit::Yes(one) = fit { Some((at, one)) } else { None };
-            let options: Vec<_> = fits.into_iter().enumerate().filter_map(option).collect();
-            let (left, quota) = self.taken.take(work);
-            if let (Some(quota), Some((at, _))) = (quota, options.first()) {
-                demands[*at].exclude(&pools[*at], work, work.count - left, quota);
+        match fits.iter().max()? {
+            Fit::Yes(_) => {
+                let option =
+                    |(at, fit)| if let Fit::Yes(one) = fit { Some((at, one)) } else { None };
+                let options: Vec<_> = fits.into_iter().enumerate().filter_map(option).collect();
+                let (left, quota) = self.taken.take(work);
+                if let (Some(quota), Some((at, _))) = (quota, options.first()) {
+                    demands[*at].exclude(&pools[*at], work, work.count - left, quota);
+                }
+                return Some(Job { unit, is_split: false, left, options });
             }
-            return Some(Job { unit, is_split: false, left, options });
-        }
-        Fit::Unknown => {
-            for at in (0..pools.len()).filter(|at| fits[*at] == Fit::Unknown) {
-                demands[at].unknown_fit = demands[at].unknown_fit.saturating_add(work.count);
-                if !pools[at].is_stalled {
-                    break;
+            Fit::Unknown => {
+                for at in (0..pools.len()).filter(|at| fits[*at] == Fit::Unknown) {
+                    demands[at].unknown_fit = demands[at].unknown_fit.saturating_add(work.count);
+                    if !pools[at].is_stalled {
+                        break;
+                    }
+                }
+            }
+            Fit::No(_) => {
+                for ((fit, pool), demand) in fits.iter().zip(pools).zip(demands) {
+                    if let Fit::No(why) = fit {
+                        demand.exclude(pool, work, work.count, why);
+                    }
+                }
+            }
+            Fit::Elsewhere(_) if work.not_for_machines.is_some() => {}
+            Fit::Elsewhere(_) => {
+                for (fit, demand) in fits.iter().zip(demands) {
+                    if let (Fit::Elsewhere(why), None) = (fit, &demand.unserved) {
+                        demand.unserved = Some(format!("{} is waiting for {why}", work.id));
+                    }
                 }
             }
         }
-        Fit::No(_) => {
-            for ((fit, pool), demand) in fits.iter().zip(pools).zip(demands) {
-                if let Fit::No(why) = fit {
-                    demand.exclude(pool, work, work.count, why);
-                }
-            }
-        }
-        Fit::Elsewhere(_) if work.not_for_machines.is_some() => {}
-        Fit::Elsewhere(_) => {
-            for (fit, demand) in fits.iter().zip(demands) {
-                if let (Fit::Elsewhere(why), None) = (fit, &demand.unserved) {
-                    demand.unserved = Some(format!("{} is waiting for {why}", work.id));
-                }
-            }
-        }
+        None
     }
-    None
-}
-
 }
 
 fn refuse(offer: &mut Offer, why: &str) {
@@ -309,6 +309,7 @@ fn obstacle(unit: &Unit<'_>, pools: &[PoolWork<'_>], offers: &[Offer]) -> Option
         }
         room = room.saturating_add(unit.parts[at].count - left);
     }
-    let too_large = || format!("room for a gang of {size} Pods, but only {room} fit within max_nodes");
+    let too_large =
+        || format!("room for a gang of {size} Pods, but only {room} fit within max_nodes");
     (room < size).then(|| refusal.cloned().unwrap_or_else(too_large))
 }

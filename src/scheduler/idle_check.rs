@@ -153,9 +153,9 @@ impl Observation {
             idle_ms.map(|ms| self.enough_idle_since_ms.unwrap_or(now_ms).max(ms));
         let doubled = |ms: u64, times: u32| ms.saturating_mul(1 << times.min(MAX_DOUBLINGS));
         let failures = self.backoff.failures;
-        let is_overdue = self.enough_idle_since_ms.is_some_and(|since| {
-            since.saturating_add(doubled(placement_ms, failures)) <= now_ms
-        });
+        let is_overdue = self
+            .enough_idle_since_ms
+            .is_some_and(|since| since.saturating_add(doubled(placement_ms, failures)) <= now_ms);
         if self.is_excluded && idle_ms.is_some() {
             self.backoff.until_ms = now_ms + doubled(FIRST_PAUSE_MS, failures.saturating_sub(1));
         } else if !self.is_excluded && is_overdue {
@@ -181,7 +181,8 @@ fn candidates<'a>(
             continue;
         }
         // A gang may need more than `max_nodes`, because it can also wait for another pool.
-        let nodes = if unit.size().is_some() { offer.nodes } else { offer.nodes.min(pool.max_nodes) };
+        let nodes =
+            if unit.size().is_some() { offer.nodes } else { offer.nodes.min(pool.max_nodes) };
         for (&work, fit) in unit.parts.iter().zip(&offer.fits) {
             if matches!(fit, Fit::Yes(_) | Fit::Unknown) {
                 let job = all.entry(&work.id).or_default();

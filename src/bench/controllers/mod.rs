@@ -12,7 +12,7 @@
 mod costs;
 pub(super) mod fleet;
 mod listed_cloud;
-mod passes;
+pub(super) mod passes;
 mod spec;
 
 pub use self::{

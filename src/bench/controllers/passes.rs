@@ -45,7 +45,7 @@ impl BenchFleet {
 }
 
 /// Returns this thread's CPU time, which other processes on the machine do not affect.
-fn processor_time() -> Duration {
+pub(crate) fn processor_time() -> Duration {
     let spent = clock_gettime(ClockId::ThreadCPUTime);
     let seconds = u64::try_from(spent.tv_sec).unwrap_or(0);
     Duration::from_secs(seconds) + Duration::from_nanos(u64::try_from(spent.tv_nsec).unwrap_or(0))

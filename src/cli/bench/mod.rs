@@ -5,6 +5,7 @@ mod controllers;
 mod count;
 mod credentials;
 mod faults;
+mod gangs;
 mod heartbeats;
 mod incidents;
 mod load;
@@ -40,6 +41,8 @@ pub(crate) enum BenchCommand {
     Controllers(controllers::ControllersArguments),
     /// Benchmark node secret verification, in process and without running replicas
     Credentials(credentials::CredentialsArguments),
+    /// Measure how long the leader takes to plan for waiting multi-node jobs, in process
+    Gangs(gangs::GangsArguments),
     /// Measure the reliability report and the size of a year of incidents, in process
     Incidents(incidents::IncidentsArguments),
     /// Benchmark a health policy on each kind of event, and the most expensive allowed policies on
@@ -52,7 +55,11 @@ impl BenchCommand {
     pub(crate) fn offline(&self) -> bool {
         matches!(
             self,
-            Self::Controllers(_) | Self::Credentials(_) | Self::Incidents(_) | Self::Policy(_)
+            Self::Controllers(_)
+                | Self::Credentials(_)
+                | Self::Gangs(_)
+                | Self::Incidents(_)
+                | Self::Policy(_)
         )
     }
 
@@ -66,6 +73,7 @@ impl BenchCommand {
             Self::Faults(arguments) => arguments.run(invocation).await,
             Self::Controllers(arguments) => arguments.run(invocation).await,
             Self::Credentials(arguments) => arguments.run(invocation),
+            Self::Gangs(arguments) => arguments.run(invocation),
             Self::Incidents(arguments) => arguments.run(invocation),
             Self::Policy(arguments) => arguments.run(invocation),
         }

@@ -4,7 +4,8 @@ use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 
 use navarch_fleet::{EventKind, Feature, FleetState, scales_by_demand};
 use navarch_proto::fleet::{
-    DemandBackoffs, JobBackoff, LearnedShapes, NotifierSpec, PoolDemand, PoolSpec, RecordPoolDemand, proposal::Kind,
+    DemandBackoffs, JobBackoff, LearnedShapes, NotifierSpec, PoolDemand, PoolSpec,
+    RecordPoolDemand, proposal::Kind,
 };
 use navarch_scheduler::{Demand, IdleCheck, PoolWork, Scheduler, demands};
 
@@ -105,7 +106,12 @@ impl PoolMemories {
     }
 
     /// Checks whether machines that seem unused have run jobs between two polls.
-    pub(super) async fn find_short_jobs(&mut self, fleet: &FleetState, view: &SchedulerView, scheduler: &dyn Scheduler) {
+    pub(super) async fn find_short_jobs(
+        &mut self,
+        fleet: &FleetState,
+        view: &SchedulerView,
+        scheduler: &dyn Scheduler,
+    ) {
         for (pool, attempts) in &mut self.attempts {
             waste::find_short_jobs(&mut attempts.backoffs, fleet, pool, view, scheduler).await;
         }
@@ -153,7 +159,8 @@ impl PoolMemories {
         let mut all = BTreeMap::new();
         for (at, waiting) in demands(&view.snapshot, &works).into_iter().enumerate() {
             let name = &pools[at].name;
-            let lacks_machines = waiting.nodes.max(waiting.unknown_fit.min(1)) > works[at].present_nodes;
+            let lacks_machines =
+                waiting.nodes.max(waiting.unknown_fit.min(1)) > works[at].present_nodes;
             if let Some(attempts) = self.attempts.get_mut(name).filter(|_| lacks_machines) {
                 waste::begin_round(&mut attempts.backoffs, view.at_ms);
             }
@@ -189,7 +196,8 @@ impl PoolMemories {
                     && pool.shapes.as_deref() != Some(shapes)
             });
             let backoffs = self.attempts.get(&spec.name).map(|one| &one.backoffs);
-            let backoffs = backoffs.filter(|new| fleet.supports(Feature::DemandBackoffs) && **new != *pool.backoffs);
+            let backoffs = backoffs
+                .filter(|new| fleet.supports(Feature::DemandBackoffs) && **new != *pool.backoffs);
             (demand.is_some() || shapes.is_some() || backoffs.is_some()).then(|| {
                 let (pool, pool_revision) = (spec.name.clone(), pool.revision.0);
                 Kind::RecordPoolDemand(RecordPoolDemand {
@@ -205,7 +213,13 @@ impl PoolMemories {
     }
 }
 
-fn describe(fleet: &FleetState, view: &SchedulerView, waiting: Demand, usage: &Usage<'_>, has_current: bool) -> PoolDemand {
+fn describe(
+    fleet: &FleetState,
+    view: &SchedulerView,
+    waiting: Demand,
+    usage: &Usage<'_>,
+    has_current: bool,
+) -> PoolDemand {
     let nodes = Some(nodes(&waiting, usage, has_current));
     let mut summary = summary(view.name, &waiting, usage);
     summary.extend(view.snapshot.warning.iter().map(|warning| format!(" ({warning})")));

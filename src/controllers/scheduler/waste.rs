@@ -48,9 +48,7 @@ pub(super) fn observe(
         return;
     }
     let is_released = |one: &Arc<Instance>| {
-        !one.is_live()
-            && one.provider_ref.is_some()
-            && one.failure == FailureKind::Unspecified
+        !one.is_live() && one.provider_ref.is_some() && one.failure == FailureKind::Unspecified
     };
     if !round().any(is_released) {
         return;

@@ -1,5 +1,7 @@
 use navarch_fleet::{LogTime, ProblemKind};
-use navarch_proto::fleet::{DrainNode, RecordTermination, RetryPool, TerminateInstance, proposal::Kind};
+use navarch_proto::fleet::{
+    DrainNode, RecordTermination, RetryPool, TerminateInstance, proposal::Kind,
+};
 use navarch_scheduler::{FinishedWork, WorkResult};
 
 use super::scheduling_test::{Fixture, world};
@@ -59,7 +61,12 @@ async fn job_on_a_new_machine_resets_the_wasted_rounds_even_if_no_poll_sees_it_r
     let long: fn(&Fixture) = |world| world.slurm.run("i3", &["job 9"]);
     let short: fn(&Fixture) = |world| {
         let (nodes, ended_ms) = (vec!["i3".to_owned()], world.fleet.now_ms());
-        world.slurm.finish(FinishedWork { user: String::new(), nodes, ended_ms, result: WorkResult::Succeeded });
+        world.slurm.finish(FinishedWork {
+            user: String::new(),
+            nodes,
+            ended_ms,
+            result: WorkResult::Succeeded,
+        });
     };
     for job in [long, short] {
         let mut world = world(0, 0);

@@ -37,6 +37,9 @@ pub(crate) fn job_problem(fleet: &FleetState, pool: &Pool, now: LogTime) -> Opti
     let jobs = pool.backoffs.jobs.iter().filter(|(_, one)| is_firing || now.as_ms() < one.until_ms);
     let (job, backoff) = jobs.max_by_key(|(_, one)| one.failures)?;
     let separator = if backoff.reason.is_empty() { "" } else { "; the scheduler's reason: " };
-    let text = format!("{job} did not start on the idle nodes of pool {name}{separator}{}", backoff.reason);
+    let text = format!(
+        "{job} did not start on the idle nodes of pool {name}{separator}{}",
+        backoff.reason
+    );
     Some(Problem { text, ..problem }.since(LogTime::from_ms(backoff.since_ms)))
 }

@@ -175,7 +175,9 @@ impl<'a> Gangs<'a> {
         let needed = declared.unwrap_or(members.all);
         Membership {
             id: id(key(pod)),
-            gang: Some(Gang { size: Some(needed.saturating_sub(members.all - members.waiting).max(1)) }),
+            gang: Some(Gang {
+                size: Some(needed.saturating_sub(members.all - members.waiting).max(1)),
+            }),
             rank: members.rank.unwrap_or_default(),
             is_refused: members.is_refused,
             is_incomplete: members.all < needed,

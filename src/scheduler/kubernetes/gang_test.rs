@@ -49,7 +49,8 @@ fn every_unbound_member_of_a_refused_gang_counts_whatever_its_own_status() {
     let status = |reason: &str| pending("Job", reason, "")["status"].clone();
     let nominated = json!({ "nominatedNodeName": "a" });
     for key in [VOLCANO, KAI, COSCHEDULING, JOB_SET] {
-        for other in [status("Schedulable"), status("SchedulerError"), json!({}), nominated.clone()] {
+        for other in [status("Schedulable"), status("SchedulerError"), json!({}), nominated.clone()]
+        {
             let mut pods = members(key, 4, "");
             pods[..3].iter_mut().for_each(|pod| pod["status"] = other.clone());
             assert_eq!(machines(&pods, &Queued::default()), (4, vec![4]), "{key:?} {other}");
@@ -96,17 +97,25 @@ fn gang_that_cannot_start_as_a_whole_launches_nothing_and_is_listed_once() {
 
 #[test]
 fn jobs_without_pods_are_listed_once_and_launch_nothing() {
-    let job = |name: &str, suspend: bool| object(name, json!({ "suspend": suspend, "template": template() }), json!({}));
+    let job = |name: &str, suspend: bool| {
+        object(name, json!({ "suspend": suspend, "template": template() }), json!({}))
+    };
     let workload = |name: &str, kind: &str, status: &str| {
-        let status = json!({ "conditions": [{ "type": kind, "status": status, "message": "no quota" }] });
+        let status =
+            json!({ "conditions": [{ "type": kind, "status": status, "message": "no quota" }] });
         let mut one = object("w", json!({ "podSets": [{ "template": template() }] }), status);
         one["metadata"]["ownerReferences"] = json!([{ "kind": "Job", "name": name }]);
         one
     };
-    let group = |name: &str, resource: &str| object(name, json!({ "minResources": { resource: 8 } }), json!({ "phase": "Pending" }));
+    let group = |name: &str, resource: &str| {
+        object(name, json!({ "minResources": { resource: 8 } }), json!({ "phase": "Pending" }))
+    };
     let queued = Queued {
         jobs: read(&[job("a", true), job("b", true), job("c", false)]),
-        workloads: read(&[workload("b", "QuotaReserved", "False"), workload("c", "Admitted", "True")]),
+        workloads: read(&[
+            workload("b", "QuotaReserved", "False"),
+            workload("c", "Admitted", "True"),
+        ]),
         groups: read(&[group("d", "nvidia.com/gpu"), group("e", "count/pods")]),
     };
     let found = demand(&[], &queued);
@@ -121,7 +130,8 @@ fn jobs_without_pods_are_listed_once_and_launch_nothing() {
 
 #[test]
 fn fuzz_gangs_and_queued_jobs_need_at_most_one_machine_for_each_pod() {
-    const VALUES: [&str; 4] = ["4294967295 minAvailable", "0 minAvailable", "Schedulable", "Pending"];
+    const VALUES: [&str; 4] =
+        ["4294967295 minAvailable", "0 minAvailable", "Schedulable", "Pending"];
     let group = json!({ "minMember": 2, "minResources": { "nvidia.com/gpu": "8" } });
     let seed = json!([
         members(VOLCANO, 3, "2 minAvailable"),
@@ -132,12 +142,19 @@ fn fuzz_gangs_and_queued_jobs_need_at_most_one_machine_for_each_pod() {
     let evaluate = |input: &[u8]| {
         let (pods, job, workload, group): (Vec<_>, _, _, _) = serde_json::from_slice(input).ok()?;
         let pods: Vec<_> = pods.into_iter().map(Arc::new).collect();
-        let queued = Queued { jobs: vec![Arc::new(job)], workloads: vec![Arc::new(workload)], groups: vec![Arc::new(group)] };
+        let queued = Queued {
+            jobs: vec![Arc::new(job)],
+            workloads: vec![Arc::new(workload)],
+            groups: vec![Arc::new(group)],
+        };
         let found = demands(&build(&[], &pods, &queued, None, 0), &[pool(None)]).remove(0);
         assert!(found.nodes as usize <= pods.len());
         Some(found)
     };
     let seed = seed.to_string();
     assert_eq!(evaluate(seed.as_bytes()).unwrap().nodes, 3);
-    Target::document("kubernetes-gangs", &VALUES).cases(1_000).seed(seed.as_str()).check(|input| drop(evaluate(input)));
+    Target::document("kubernetes-gangs", &VALUES)
+        .cases(1_000)
+        .seed(seed.as_str())
+        .check(|input| drop(evaluate(input)));
 }

@@ -363,7 +363,10 @@ impl Pod {
 
     /// Returns the condition that says why the Pod has no node.
     pub(super) fn unscheduled(&self) -> Option<&Condition> {
-        self.status.conditions.iter().find(|one| one.kind == "PodScheduled" && one.status == "False")
+        self.status
+            .conditions
+            .iter()
+            .find(|one| one.kind == "PodScheduled" && one.status == "False")
     }
 
     /// Returns the name of each `ResourceClaim` of the Pod, or `None` for one that has not been

@@ -31,7 +31,11 @@ use crate::SchedulerError;
 const REQUESTS: usize = 16;
 
 /// The API groups and versions of the Pod groups of Volcano, KAI and the coscheduling plugin.
-const POD_GROUPS: [(&str, &str); 3] = [("scheduling.volcano.sh", "v1beta1"), ("scheduling.run.ai", "v2alpha2"), ("scheduling.x-k8s.io", "v1alpha1")];
+const POD_GROUPS: [(&str, &str); 3] = [
+    ("scheduling.volcano.sh", "v1beta1"),
+    ("scheduling.run.ai", "v2alpha2"),
+    ("scheduling.x-k8s.io", "v1alpha1"),
+];
 
 /// The objects from which a snapshot is built, sorted by namespace and name.
 pub(super) struct Objects {
@@ -78,8 +82,10 @@ impl Reader {
             slices: optional_cache(api, "resource.k8s.io", "v1", "resourceslices"),
             classes: optional_cache(api, "resource.k8s.io", "v1", "deviceclasses"),
             jobs: optional_cache(api, "batch", "v1", "jobs"),
-            groups: POD_GROUPS.map(|(group, version)| optional_cache(api, group, version, "podgroups")),
-            workloads: ["v1beta2", "v1beta1"].map(|version| optional_cache(api, "kueue.x-k8s.io", version, "workloads")),
+            groups: POD_GROUPS
+                .map(|(group, version)| optional_cache(api, group, version, "podgroups")),
+            workloads: ["v1beta2", "v1beta1"]
+                .map(|version| optional_cache(api, "kueue.x-k8s.io", version, "workloads")),
             written: Mutex::default(),
             confirmed: tokio::sync::Mutex::default(),
         }
@@ -104,7 +110,14 @@ impl Reader {
         )?;
         self.reread_written(api, &mut nodes).await?;
         confirm_cordons(api, &nodes, &mut pods, &mut confirmed).await?;
-        Ok(Objects { nodes: objects(&nodes), pods: objects(&pods), claims, slices, classes, queued })
+        Ok(Objects {
+            nodes: objects(&nodes),
+            pods: objects(&pods),
+            claims,
+            slices,
+            classes,
+            queued,
+        })
     }
 
     async fn read_queued(&self) -> Result<Queued, SchedulerError> {
@@ -116,7 +129,8 @@ impl Reader {
         };
         let groups: Vec<_> = self.groups.iter().map(read_optional).collect();
         let groups = futures::future::try_join_all(groups);
-        let (jobs, workloads, groups) = tokio::try_join!(read_optional(&self.jobs), workloads, groups)?;
+        let (jobs, workloads, groups) =
+            tokio::try_join!(read_optional(&self.jobs), workloads, groups)?;
         Ok(Queued {
             jobs: jobs.unwrap_or_default(),
             workloads: workloads.unwrap_or_default(),
@@ -157,7 +171,12 @@ impl Reader {
 }
 
 /// Returns a cache for a resource type that the cluster may lack, or may forbid Navarch to read.
-fn optional_cache<T>(api: &Api, group: &'static str, version: &'static str, plural: &'static str) -> Cache<T>
+fn optional_cache<T>(
+    api: &Api,
+    group: &'static str,
+    version: &'static str,
+    plural: &'static str,
+) -> Cache<T>
 where
     T: DeserializeOwned + Send + Sync + 'static,
 {

@@ -5,7 +5,15 @@ use std::{
     sync::Arc,
 };
 
-use super::{devices::Devices, gang::{self, Gangs}, gpu_clients, node::Node, pod::Pod, queued::Queued, waiting};
+use super::{
+    devices::Devices,
+    gang::{self, Gangs},
+    gpu_clients,
+    node::Node,
+    pod::Pod,
+    queued::Queued,
+    waiting,
+};
 use crate::{
     SchedulerNode, Snapshot, WaitingWork, Work,
     waiting::{add, subtract},
@@ -34,9 +42,12 @@ pub(super) fn build(
     // waits for the others.
     let preempts = |pod: &Pod| {
         let node = names.get(&pod.status.nominated_node_name).map(|index| &nodes[*index]);
-        node.is_some_and(|node| node.is_responding && (gang::name(pod).is_none() || !node.work.is_empty()))
+        node.is_some_and(|node| {
+            node.is_responding && (gang::name(pod).is_none() || !node.work.is_empty())
+        })
     };
-    let gangs = Gangs::new(pods, &queued.groups, |pod| !pod.spec.node_name.is_empty() || preempts(pod));
+    let gangs =
+        Gangs::new(pods, &queued.groups, |pod| !pod.spec.node_name.is_empty() || preempts(pod));
     // Pending Pods of the same job with equal requirements are counted together, with the first
     // pending reason.
     let mut pending: BTreeMap<WaitingWork, (u32, String)> = BTreeMap::new();

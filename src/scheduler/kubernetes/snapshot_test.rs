@@ -91,7 +91,8 @@ fn gpu_count_of_a_node_is_unknown_if_it_uses_mig_or_resource_slices_are_unreadab
     assert_eq!(gpus(json!({ "nvidia.com/gpu": "7", "rdma/hca": "1k" })), Some(7));
     assert_eq!(gpus(json!({ "nvidia.com/gpu": "0" })), Some(0));
     assert_eq!(gpus(json!({ "nvidia.com/gpu": "4", "nvidia.com/mig-1g.10gb": "28" })), None);
-    let unreadable = build(&read(&[node("True", json!({}))]), &[], &Queued::default(), None, NOW_MS);
+    let unreadable =
+        build(&read(&[node("True", json!({}))]), &[], &Queued::default(), None, NOW_MS);
     assert_eq!(unreadable.nodes[0].gpus, None, "the GPUs may be in resource slices");
 }
 
@@ -128,11 +129,18 @@ fn devices_in_resource_claims_and_resource_slices_are_counted_per_dra_driver() {
     pod["status"]["resourceClaimStatuses"] =
         json!([{ "name": "gpu", "resourceClaimName": "one-gpu" }]);
     let (nodes, pods) = (read(&[node("True", json!({}))]), read(&[pod]));
-    let found = build(&nodes, &pods, &Queued::default(), Some(&Devices::new(&claims, &slices, &classes)), NOW_MS);
+    let found = build(
+        &nodes,
+        &pods,
+        &Queued::default(),
+        Some(&Devices::new(&claims, &slices, &classes)),
+        NOW_MS,
+    );
     let name = "devices of gpu.example.com";
     assert_eq!((found.waiting[0].per_node[name], found.nodes[0].gpus), (2, None));
     assert_eq!(found.nodes[0].shape.as_ref().unwrap().resources[name], 3);
-    let unreadable = build(&nodes, &pods, &Queued::default(), None, NOW_MS).waiting.remove(0).not_for_machines;
+    let unreadable =
+        build(&nodes, &pods, &Queued::default(), None, NOW_MS).waiting.remove(0).not_for_machines;
     assert!(unreadable.unwrap().contains("cannot read"));
 }
 

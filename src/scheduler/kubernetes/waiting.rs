@@ -10,7 +10,11 @@ use crate::{Operator, Requirement, WaitingWork, waiting::add};
 /// Returns what a Pod needs, or `None` unless it uses devices and the scheduler cannot place it or
 /// its gang.
 /// `devices` is `None` if Navarch cannot read the cluster's resource claims.
-pub(super) fn work(pod: &Pod, gangs: &Gangs<'_>, devices: Option<&Devices<'_>>) -> Option<WaitingWork> {
+pub(super) fn work(
+    pod: &Pod,
+    gangs: &Gangs<'_>,
+    devices: Option<&Devices<'_>>,
+) -> Option<WaitingWork> {
     // A DaemonSet creates a Pod for each node, so new machines would only add more pending Pods.
     if pod.is_terminating() || !pod.has_devices() || pod.role() == Role::NodeBound {
         return None;
@@ -22,7 +26,9 @@ pub(super) fn work(pod: &Pod, gangs: &Gangs<'_>, devices: Option<&Devices<'_>>) 
         Some(one) if one.reason == "SchedulingGated" => Some("the removal of its scheduling gates"),
         _ if !is_refused && !pending.is_some_and(Condition::is_refusal) => return None,
         // The coscheduling plugin's message can outlast its cause.
-        _ if is_incomplete && message.contains("enough sibling pods") => Some("the rest of its Pods"),
+        _ if is_incomplete && message.contains("enough sibling pods") => {
+            Some("the rest of its Pods")
+        }
         _ => volume(message).or_else(|| quota(message)),
     };
     let (claimed, missing) = match claimed(pod, devices) {

@@ -9,7 +9,8 @@ use super::{
 const GANG: &str = "{kind: gang, nodes: 4, lasts: 86400}";
 
 fn run(level: u32, zones: &str, job: &str) -> Outcome {
-    let change = |half: u32| format!("{{at: {}, target: 0, fault: {{kind: leader-change}}}}", half * 1_800);
+    let change =
+        |half: u32| format!("{{at: {}, target: 0, fault: {{kind: leader-change}}}}", half * 1_800);
     let changes = (1..48).map(change).collect::<Vec<_>>().join(", ");
     let text = format!(
         "seed: 1\nlevel: {level}\nduration: 86400\nsetup: {{workloads: scheduler, observe: false, \

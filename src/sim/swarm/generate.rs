@@ -101,7 +101,8 @@ impl Scenario {
     pub fn generate(seed: u64, level: u32) -> Self {
         let dice = Dice(SharedRng::seeded(seed));
         let is_long = seed % LONG_RUN_EVERY == LONG_RUN_EVERY - 1;
-        let (mut duration, calm) = if is_long { (96 * HOUR, 80 * HOUR) } else { (4 * HOUR, 2 * HOUR) };
+        let (mut duration, calm) =
+            if is_long { (96 * HOUR, 80 * HOUR) } else { (4 * HOUR, 2 * HOUR) };
         let mut setup = setup(&dice, is_long);
         let mut events = events(&dice, duration - calm);
         if level > 1 && dice.chance(40) {
@@ -162,7 +163,8 @@ impl Scenario {
 /// Makes the pools scale by a queue of multi-node jobs, in zones that may hold only part of one.
 fn add_gangs(dice: &Dice, setup: &mut Setup, events: &mut Vec<Event>) {
     setup.workloads = Workloads::Scheduler;
-    let mut add = |at, target, fault| events.push(Event { at, target, action: Action::Fault(fault) });
+    let mut add =
+        |at, target, fault| events.push(Event { at, target, action: Action::Fault(fault) });
     for (index, pool) in setup.pools.iter_mut().enumerate() {
         (pool.autoscaling, pool.reserved) = (Some(Autoscaling::Demand), false);
         pool.min_nodes = dice.pick(&[0, 0, 1]);

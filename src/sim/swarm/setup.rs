@@ -240,8 +240,13 @@ impl PoolSetup {
             entries.push(format!("{{name: {provider}}}"));
         }
         let zones = site.map(|(site, _)| format!("zones: [{}]", site.zone_names().join(", ")));
-        let single = site.filter(|(site, _)| site.single_zone).map(|_| "single_zone: true".to_owned());
-        [format!("providers: [{}]", entries.join(", "))].into_iter().chain(zones).chain(single).collect()
+        let single =
+            site.filter(|(site, _)| site.single_zone).map(|_| "single_zone: true".to_owned());
+        [format!("providers: [{}]", entries.join(", "))]
+            .into_iter()
+            .chain(zones)
+            .chain(single)
+            .collect()
     }
 
     fn shared_lines(&self) -> Vec<String> {

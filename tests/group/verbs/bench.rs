@@ -28,6 +28,7 @@ pub(super) async fn run(turn: &Turn, verbs: &VerbTree) {
     let line = "bench controllers --nodes 4 --pools 2 --passes 1";
     cli.shows(line, json!({"nodes": 4, "passes": [{"controller": "autoscaler"}]})).await;
     cli.shows("bench incidents --nodes 2 --incidents 5", json!({"incidents": 5})).await;
+    cli.shows("bench gangs --gangs 3 --passes 1", json!({"gangs": 3})).await;
     let line = "bench credentials --nodes 2 --duration 10ms";
     cli.shows(line, json!({"operation": "credentials", "nodes": 2})).await;
     cli.shows(

@@ -1,6 +1,6 @@
 //! Reports the workload scheduler's demand for a pool, and its view of the pool's nodes.
 
-use navarch_fleet::{FleetState, LogTime, Problem, Pool};
+use navarch_fleet::{FleetState, LogTime, Pool, Problem};
 use navarch_proto::{api::Finding, fleet::PoolSpec};
 
 use super::{
@@ -27,7 +27,10 @@ pub(super) fn demand(pool: &Pool, now: LogTime) -> Vec<Finding> {
 /// Reports when the work that the pool has backed off from counts again.
 fn backoffs(pool: &Pool, now: LogTime) -> Vec<Finding> {
     let waste = pool.backoffs.waste.map(|one| {
-        (format!("the machines of {} attempts in a row were released unused", one.count), one.until_ms)
+        (
+            format!("the machines of {} attempts in a row were released unused", one.count),
+            one.until_ms,
+        )
     });
     let jobs = pool.backoffs.jobs.iter();
     let jobs = jobs.map(|(job, one)| (format!("{job} did not start on idle nodes"), one.until_ms));

@@ -152,7 +152,8 @@ impl Oracle {
         self.count_down(world, fleet);
         findings.extend(self.judge_rollouts(world, fleet));
         findings.extend(self.judge_external(world, fleet));
-        findings.extend((0..world.pools.len()).filter_map(|pool| self.judge_waste(world, fleet, pool)));
+        findings
+            .extend((0..world.pools.len()).filter_map(|pool| self.judge_waste(world, fleet, pool)));
         findings.extend(self.judge_states(
             world,
             fleet,

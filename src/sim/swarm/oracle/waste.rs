@@ -19,17 +19,27 @@ const FIRST_ATTEMPTS: u64 = 3;
 
 impl Oracle {
     /// Adds the unused machine time since the last check, and compares the sum with its limit.
-    pub(super) fn judge_waste(&mut self, world: &World, fleet: &FleetState, pool: usize) -> Option<Finding> {
+    pub(super) fn judge_waste(
+        &mut self,
+        world: &World,
+        fleet: &FleetState,
+        pool: usize,
+    ) -> Option<Finding> {
         let (counted_at, wasted) = self.wasted.entry(pool).or_insert((START, 0));
         let elapsed = world.now - std::mem::replace(counted_at, world.now);
-        if !world.has_waiting_gang(pool) || !follows_queue(world, fleet, pool) || self.impaired_at == world.now {
+        if !world.has_waiting_gang(pool)
+            || !follows_queue(world, fleet, pool)
+            || self.impaired_at == world.now
+        {
             return None;
         }
         *wasted += elapsed * unused(world, fleet, pool) as u64;
         let limit: u64 = world.pools[pool].gangs.iter().map(|gang| allowance(gang, world)).sum();
         (*wasted > limit).then(|| {
             let (name, wasted, limit) = (pool_name(pool), *wasted / MINUTE, limit / MINUTE);
-            let message = format!("{name} has paid for {wasted} unused machine-minutes; its limit is {limit}");
+            let message = format!(
+                "{name} has paid for {wasted} unused machine-minutes; its limit is {limit}"
+            );
             (Invariant::WasteIsBounded, message)
         })
     }
@@ -38,7 +48,9 @@ impl Oracle {
 /// Counts the booting and the usable machines that have never had a job, above the pool's minimum.
 fn unused(world: &World, fleet: &FleetState, pool: usize) -> usize {
     let is_billed = |one: &&Machine| {
-        !one.is_orphan && !one.is_reserved && (one.up_at > world.now || world.accepts_work(one, fleet))
+        !one.is_orphan
+            && !one.is_reserved
+            && (one.up_at > world.now || world.accepts_work(one, fleet))
     };
     let billed = || world.members(pool).filter(is_billed);
     let surplus = billed().count().saturating_sub(world.setup.pools[pool].min_nodes as usize);
@@ -49,7 +61,9 @@ fn unused(world: &World, fleet: &FleetState, pool: usize) -> usize {
 /// so their number grows with the logarithm of the job's age until the delay is at its limit.
 fn allowance(gang: &Gang, world: &World) -> u64 {
     let age = world.now.min(gang.until) - gang.since;
-    let attempts = FIRST_ATTEMPTS + u64::from((1 + age.min(LONGEST_DELAY) / WAIT).ilog2()) + age / LONGEST_DELAY;
+    let attempts = FIRST_ATTEMPTS
+        + u64::from((1 + age.min(LONGEST_DELAY) / WAIT).ilog2())
+        + age / LONGEST_DELAY;
     let site = world.setup.site.as_ref();
     let launch = site.map_or(2, |site| site.boot_minutes) * MINUTE + OVERHEAD;
     let zones = site.filter(|site| site.single_zone).map_or(1, |site| site.zones.len() as u64);

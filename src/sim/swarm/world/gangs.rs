@@ -4,7 +4,10 @@ use navarch_fleet::FleetState;
 use navarch_scheduler::{Rank, WaitingWork};
 
 use super::{Machine, World};
-use crate::swarm::{setup::pool_name, time::{MINUTE, after}};
+use crate::swarm::{
+    setup::pool_name,
+    time::{MINUTE, after},
+};
 
 /// How long a multi-node job runs.
 const RUN_TIME: u64 = 30 * MINUTE;
@@ -54,7 +57,9 @@ impl World {
             let Gang { nodes, until, period, .. } = self.pools[pool].gangs[index];
             let is_idle = |one: &&Machine| one.job.is_none() && self.accepts_work(one, fleet);
             let idle: Vec<_> = self.members(pool).filter(is_idle).map(|one| one.number).collect();
-            if let Some(taken) = idle.get(..nodes as usize).filter(|_| now < until && period.is_none()) {
+            if let Some(taken) =
+                idle.get(..nodes as usize).filter(|_| now < until && period.is_none())
+            {
                 for number in taken {
                     self.machines[*number].start_job(now, now + RUN_TIME);
                 }

@@ -44,7 +44,8 @@ impl World {
             jobs(format!("job {pool}-{index}"), one.count, if one.is_evident { 64 } else { 1 })
         });
         let all = waiting.chain([jobs(format!("job {pool}"), self.pools[pool].queue, 1)]);
-        all.chain(self.waiting_gangs(pool)).filter(move |work| work.count > 0 && self.setup.pools[pool].has_queue())
+        all.chain(self.waiting_gangs(pool))
+            .filter(move |work| work.count > 0 && self.setup.pools[pool].has_queue())
     }
 
     /// Records a write of Navarch about a machine, and applies it.
