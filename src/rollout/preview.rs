@@ -162,7 +162,7 @@ fn job_notes(
         fleet.pool_spec(pool).is_some_and(|spec| occupancy >= spec.max_nodes)
     };
     let terminates_first = match rollout.spec.max_surge {
-        _ if rollout.pools().flatten().all(|pool| fleet.external_pool(pool.as_str()).is_some()) => {
+        _ if is_external(fleet, rollout) => {
             "each machine is drained and handed over to its owner, before it has a replacement"
         }
         Some(0) => "each machine is terminated before its replacement is launched",
@@ -180,13 +180,22 @@ fn job_notes(
     notes
 }
 
+/// Returns whether other systems own all machines of the rollout.
+fn is_external(fleet: &FleetState, rollout: &Rollout) -> bool {
+    rollout.pools().flatten().all(|pool| fleet.external_pool(pool.as_str()).is_some())
+}
+
 /// Returns the estimated duration per node in milliseconds, and the basis of the estimate.
 fn node_time(fleet: &FleetState, rollout: &Rollout) -> (u64, String) {
     let reboot = rollout.spec.then_reboot.then_some(Step::Reboot);
     let parts = [rollout.goal()].into_iter().chain(reboot).map(|step| {
         let mut samples = samples(fleet, rollout, step);
         samples.sort_unstable();
-        let name = if step == Step::Terminate { "launch" } else { step.name() };
+        let name = match step {
+            Step::Terminate if is_external(fleet, rollout) => "replacement",
+            Step::Terminate => "launch",
+            _ => step.name(),
+        };
         match samples.get(samples.len() / 2) {
             Some(median) => (*median, format!("{name}: median of the last {}", samples.len())),
             None if step == Step::ResetGpu => (2 * MINUTE_MS, format!("{name}: assumed")),
