@@ -362,3 +362,7 @@ impl Controller for LaunchGroupController {
         report
     }
 }
+
+#[cfg(test)]
+#[path = "launch_groups_test.rs"]
+mod tests;

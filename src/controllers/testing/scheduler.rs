@@ -79,6 +79,18 @@ impl ScriptedScheduler {
         self.script().snapshot.waiting = Vec::from_iter((count > 0).then_some(work));
     }
 
+    /// Sets the queue to one pending job for each of these node counts.
+    pub(crate) fn wait_for_nodes(&self, sizes: &[u32]) {
+        self.wait(1);
+        let waiting = &mut self.script().snapshot.waiting;
+        let job = |(nodes, number): (&u32, u32)| WaitingWork {
+            id: format!("job {number}"),
+            nodes: *nodes,
+            ..waiting[0].clone()
+        };
+        *waiting = sizes.iter().zip(1..).map(job).collect();
+    }
+
     pub(crate) fn finish(&self, work: FinishedWork) {
         self.script().finished.push(work);
     }

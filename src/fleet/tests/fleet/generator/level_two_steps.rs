@@ -4,7 +4,7 @@ use navarch_fleet::{Feature, RepairAction, Step};
 use navarch_proto::api::JobRecord;
 use navarch_proto::fleet::{
     AdvanceOperation, AdvanceRollout, CancelOperation, ChangeRollout, CreateOperation,
-    DemandBackoffs, LearnedShapes, NodeShape, NotReady, PoolDemand, RecordJobs, RecordPoolDemand,
+    DemandBackoffs, GroupRelease, LaunchGroup, LaunchGroups, RecordLaunchGroups, LearnedShapes, NodeShape, NotReady, PoolDemand, RecordJobs, RecordPoolDemand,
     RecordSchedulerNodes, RemoveNodes, ReopenDrain, RetryOperation, RolloutSpec,
     SchedulerNodeRecord, StartRollout, WastedRounds, advance_operation::Change,
     advance_rollout::Skip, proposal::Kind, remove_nodes,
@@ -115,6 +115,15 @@ fn job(number: u8, outcome: u8) -> JobRecord {
 
 /// Builds a proposal that records what a scheduler reports.
 fn scheduler_kind([one, two, three]: [u8; 3], node_id: String, fleet: &Fleet) -> Kind {
+    if one % 2 == 0 && two % 2 == 1 && fleet.state.supports(Feature::LaunchGroups) {
+        let release = Some(GroupRelease { gang_limit: three.into(), ..GroupRelease::default() });
+        let deferred = (three > 0).then(|| LaunchGroup { release, ..LaunchGroup::default() });
+        return Kind::RecordLaunchGroups(RecordLaunchGroups {
+            pool: "a".to_owned(),
+            groups: Some(LaunchGroups { active: None, deferred }),
+            ..RecordLaunchGroups::default()
+        });
+    }
     if one % 2 == 0 {
         let shape = NodeShape {
             resources: [("cpu".to_owned(), two.into())].into(),
