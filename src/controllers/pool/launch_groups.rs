@@ -23,6 +23,7 @@ use crate::{
     provider::providers::Providers,
     reasons::truncate_reason,
     scheduler::{
+        demand::MAX_GANGS,
         occupation::{Availability, Occupation},
         schedulers::{SchedulerAnswer, Schedulers},
         view::SchedulerView,
@@ -219,10 +220,13 @@ impl<'a> Planner<'a> {
         launch_group_deadline(group, self.spec).filter(|_| self.spec.single_zone)?;
         let live = self.live();
         let of_gangs = self.counted_gangs().map(|gang| gang.nodes).fold(0, u32::saturating_add);
+        // Waiting single-node jobs would keep some of the machines.
+        let has_small_jobs =
+            self.demand.nodes > Some(of_gangs) && self.counted_gangs().count() < MAX_GANGS;
         let is_tied = self.minimum_size() > 0
             || live.len() > group.members.len()
             || live.iter().any(|one| self.stays(one))
-            || (self.demand.nodes > Some(of_gangs) && self.demand.gangs.len() == 1);
+            || has_small_jobs;
         let member = live.first().filter(|_| !is_tied && self.may_grow())?;
         let zone = LaunchZone {
             provider: member.provider.to_string(),

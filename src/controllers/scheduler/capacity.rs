@@ -7,7 +7,7 @@ use navarch_proto::fleet::{LearnedShapes, PoolSpec, not_ready::Verdict};
 use navarch_provider::{catalogue::abstract_type, drift::Drift};
 use navarch_scheduler::{SchedulerNode, learn};
 
-use super::view::SchedulerView;
+use super::{occupation::Occupation, view::SchedulerView};
 use crate::compat;
 
 /// Maximum launch locations per pool for which a node shape (resources, labels, taints) is stored.
@@ -63,6 +63,8 @@ pub(super) struct Usage<'a> {
     pub(super) unusable: u32,
     /// Other idle nodes that the scheduler protects from scale-down.
     pub(super) protected: u32,
+    /// Idle machines in a reservation that a released launch group keeps.
+    pub(super) prepaid: u32,
     /// New machines that have registered, and that the scheduler cannot use yet.
     pub(super) joining: u32,
     /// The nodes on which the scheduler could start work now.
@@ -154,7 +156,11 @@ impl SchedulerView {
                 (_, None) => {}
             }
         }
+        let pool = fleet.pool(&spec.name);
         for instance in fleet.instances_in_pool(&spec.name) {
+            let is_prepaid = pool.is_some_and(|pool| pool.keeps_prepaid(instance));
+            usage.prepaid +=
+                u32::from(is_prepaid && self.occupation(fleet, instance) < Occupation::Busy);
             usage.busy += u32::from(self.busy_without_agent(fleet, instance).is_some());
         }
         let others = spares + usage.busy + usage.held + usage.unusable + usage.protected;

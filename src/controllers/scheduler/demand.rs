@@ -19,7 +19,7 @@ use super::{
 /// summary lists.
 const NAMED: usize = 3;
 /// The maximum numbers of a pool's waiting gangs and of its jobs' backoffs in the replicated state.
-const MAX_GANGS: usize = 32;
+pub(crate) const MAX_GANGS: usize = 32;
 const MAX_BACKOFFS: usize = 64;
 /// A job's backoff grows while nodes stay idle. It is recorded again when it has grown this much.
 const BACKOFF_STEP_MS: u64 = 60_000;
@@ -166,7 +166,9 @@ impl PoolMemories {
             }
             let demand = match view.doubt(Some(name)) {
                 Some(summary) => PoolDemand { summary, ..PoolDemand::default() },
-                None => describe(fleet, view, waiting, &usages[at], !current[at].is_empty()),
+                None => {
+                    describe(fleet, view, &works[at], waiting, &usages[at], !current[at].is_empty())
+                }
             };
             all.insert(name.clone(), demand);
         }
@@ -216,6 +218,7 @@ impl PoolMemories {
 fn describe(
     fleet: &FleetState,
     view: &SchedulerView,
+    work: &PoolWork<'_>,
     waiting: Demand,
     usage: &Usage<'_>,
     has_current: bool,
@@ -224,7 +227,13 @@ fn describe(
     let mut summary = summary(view.name, &waiting, usage);
     summary.extend(view.snapshot.warning.iter().map(|warning| format!(" ({warning})")));
     let Demand { not_counted, mut gangs, .. } = waiting;
-    gangs.truncate(if fleet.supports(Feature::DemandBackoffs) { MAX_GANGS } else { 0 });
+    // The gangs that count and the deferred ones are limited separately, so that both are listed.
+    let mut listed = [0, 0];
+    gangs.retain(|gang| {
+        let is_deferred = work.gang_limit.is_some_and(|limit| gang.nodes > limit);
+        listed[usize::from(is_deferred)] += 1;
+        fleet.supports(Feature::DemandBackoffs) && listed[usize::from(is_deferred)] <= MAX_GANGS
+    });
     PoolDemand { nodes, summary, not_counted, gangs, since_ms: 0 }
 }
 
@@ -243,7 +252,9 @@ fn nodes(waiting: &Demand, usage: &Usage<'_>, has_current: bool) -> u32 {
     let for_jobs = waiting.nodes.max(if has_current { 0 } else { trial });
     // While jobs are waiting, the pool needs one extra machine for each that cannot run jobs.
     let unusable = if for_jobs > 0 { usage.unusable } else { 0 };
-    (usage.busy + usage.held + unusable).saturating_add(for_jobs.max(usage.protected)).max(trial)
+    (usage.busy + usage.held + unusable)
+        .saturating_add(for_jobs.max(usage.protected + usage.prepaid))
+        .max(trial)
 }
 
 fn summary(scheduler: &str, waiting: &Demand, usage: &Usage<'_>) -> String {
@@ -254,6 +265,7 @@ fn summary(scheduler: &str, waiting: &Demand, usage: &Usage<'_>) -> String {
         (usage.held + usage.unusable, "unavailable"),
         (usage.joining, "not joined"),
         (usage.protected, "idle but protected from scale-down"),
+        (usage.prepaid, "idle in a reservation"),
     ] {
         if count > 0 {
             summary += &format!(", {count} {state}");

@@ -31,7 +31,7 @@
 
 mod automatic_cordons;
 mod capacity;
-mod demand;
+pub(crate) mod demand;
 mod device_plugins;
 mod evictions;
 mod gpu_clients;

@@ -4,10 +4,10 @@ use navarch_fleet::{Feature, RepairAction, Step};
 use navarch_proto::api::JobRecord;
 use navarch_proto::fleet::{
     AdvanceOperation, AdvanceRollout, CancelOperation, ChangeRollout, CreateOperation,
-    DemandBackoffs, GroupRelease, LaunchGroup, LaunchGroups, RecordLaunchGroups, LearnedShapes, NodeShape, NotReady, PoolDemand, RecordJobs, RecordPoolDemand,
-    RecordSchedulerNodes, RemoveNodes, ReopenDrain, RetryOperation, RolloutSpec,
-    SchedulerNodeRecord, StartRollout, WastedRounds, advance_operation::Change,
-    advance_rollout::Skip, proposal::Kind, remove_nodes,
+    DemandBackoffs, GroupRelease, LaunchGroup, LaunchGroups, LearnedShapes, NodeShape, NotReady,
+    PoolDemand, RecordJobs, RecordLaunchGroups, RecordPoolDemand, RecordSchedulerNodes,
+    RemoveNodes, ReopenDrain, RetryOperation, RolloutSpec, SchedulerNodeRecord, StartRollout,
+    WastedRounds, advance_operation::Change, advance_rollout::Skip, proposal::Kind, remove_nodes,
 };
 
 use crate::harness::Fleet;
