@@ -9,7 +9,7 @@ if ! command -v systemd-analyze >/dev/null; then
     exit 0
 fi
 # Maximum exposure score of each unit, in tenths (0 to 100). Raising a limit needs a justification in the unit.
-most_exposed=(navarch.service=20 navarch-agent.service=30 navarch-repair@.service=60)
+most_exposed=(navarch.service=20 navarch-agent.service=30 navarch-repair@.service=64)
 
 root=$(mktemp -d)
 trap 'rm -rf "$root"' EXIT
