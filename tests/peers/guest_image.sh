@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds the kernel, initrd and disk that guest.py boots: `guest_image.sh MIRROR FOLDER`. install.sh runs it as root, in a temporary
+# Builds the kernel, initrd, driver and disk of guest.py: `guest_image.sh MIRROR FOLDER`. install.sh runs it as root, in a temporary
 # folder. The image has this machine's Debian release, so that it runs the binaries that are built here, and nothing of Navarch.
 set -euo pipefail
 mirror=$1 out=$2
@@ -13,19 +13,25 @@ unshare --mount mmdebstrap --variant=apt --include=systemd-sysv,udev,dbus,kmod,c
     --aptopt="$(apt-config dump Acquire::Check-Valid-Until Acquire::Check-Date Acquire::http Acquire::https)" \
     --dpkgopt=force-unsafe-io --dpkgopt='path-exclude=/usr/share/locale/*' \
     --customize-hook='export APT_CONFIG=$MMDEBSTRAP_APT_CONFIG
-        apt-get download $(apt-cache depends linux-image-amd64 | sed -n "s/ *Depends: //p")' "$release" root "$mirror"
+        apt-get download $(apt-cache depends --recurse --important linux-image-amd64 linux-headers-amd64 |
+            grep -E "^linux-(image|headers|kbuild)-[0-9]" | grep -v unsigned)' "$release" root "$mirror"
 
-dpkg-deb --extract linux-image-*.deb root/kernel
+for package in linux-*.deb; do dpkg-deb --extract "$package" root/kernel; done
 [ -d root/kernel/lib ] || ln -s usr/lib root/kernel/lib
 version=$(ls root/kernel/lib/modules)
 cp "root/kernel/boot/vmlinuz-$version" "$out/kernel"
 chroot root depmod --basedir /kernel "$version"
 
+install -D -t driver "$(dirname "$0")/guest_driver.c"
+echo 'obj-m := guest_driver.o' >driver/Kbuild
+make -C root/kernel/usr/src/*-common O="$PWD/root/kernel/usr/src/linux-headers-$version" M="$PWD/driver" modules
+cp driver/guest_driver.ko "$out"
+
 mkdir -p initrd/{dev,root}
 cp root/bin/busybox initrd
 echo '#!/busybox sh' >initrd/init
 chroot root modprobe --dirname /kernel --set-version "$version" --show-depends --all \
-    virtio_pci virtio_blk virtio_net ext4 xfs nvme ipmi_si ipmi_devintf autofs4 |
+    virtio_pci virtio_blk virtio_net ext4 xfs nvme ipmi_si ipmi_devintf |
     awk '$1 == "insmod" && !seen[$2]++ { print $2 }' | while read -r module; do
     cp "root$module" initrd
     echo "/busybox insmod /${module##*/}" >>initrd/init
@@ -53,8 +59,6 @@ datasource_list: [NoCloud]
 network: {config: disabled}
 apt: {preserve_sources_list: true}
 locale: false
-users: []
-ssh_genkeytypes: []
 growpart: {mode: "off"}
 resize_rootfs: false
 END
@@ -74,6 +78,6 @@ StandardInput=socket
 END
 chroot root systemctl enable systemd-networkd test-shell.socket
 # These units would only cost time under emulation.
-chroot root systemctl mask timers.target getty.target ipmievd.service
+chroot root systemctl mask timers.target getty.target ipmievd.service systemd-binfmt.service
 
 mke2fs -q -t ext4 -E lazy_itable_init=0 -d root "$out/disk" 3G

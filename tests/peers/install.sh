@@ -203,9 +203,9 @@ install_slurm() {
 # QEMU is unpacked with the libraries that this machine lacks, because its packages can conflict with installed ones.
 install_vm() {
     local key libraries
-    key=$(digest <"$root/tests/peers/guest_image.sh")
+    key=$(cat "$root"/tests/peers/guest_{image.sh,driver.c} | digest)
     [ "$(id -u)" = 0 ] || { echo "building the image requires root" && return 1; }
-    system_packages ip:iproute2 mke2fs:e2fsprogs || return
+    system_packages ip:iproute2 make:make mke2fs:e2fsprogs || return
     [ ! -f "$home/vm/$key" ] || return 0
     rm -rf "$home/vm"
     mapfile -t libraries < <(private_apt --simulate --no-install-recommends install qemu-system-x86 | awk '/^Inst lib/ { print $2 }')

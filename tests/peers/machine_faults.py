@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Causes real faults in namespaces of its own: a link that flaps, a file system that becomes read-only, one that fills up, one that
-hangs, and one that Debian's check_disk rejects. Each agent runs as the systemd unit runs it: unprivileged, and with every mount read-only."""
+hangs, and one that Debian's check_disk rejects. Each agent runs as under a strict systemd unit: unprivileged, and with every mount read-only."""
 
 from __future__ import annotations
 
