@@ -15,7 +15,7 @@ config:
 clouds:
   cloud: {boot_delay: 8m, shutdown_delay: 1m}
 # Every strategy pays for the same hosts. Without spares, 16 hosts are idle and available for replacements.
-# The repair times and `invisible_percent` are those of the 298 hardware faults in stepfun-ai/InfiniteHBD-Trace.
+# The repair times and `invisible_percent` are based on the 298 hardware faults in stepfun-ai/InfiniteHBD-Trace.
 reservation: {machines: 1266, host_repair_time: {median: 33h, mean: 189h}}
 spares: 16
 jobs:
