@@ -115,6 +115,8 @@ pub const BUILT_IN: &[(&str, Rule)] = &[
     ("memory-warning", counter(Action::Warn, 0, DAY)),
     ("nvme-down", state(Action::Reboot, 2 * MINUTE, 0)),
     ("nvme-missing", state(Action::Reboot, 0, 10 * SECOND)),
+    ("kernel-log-error", state(Action::Hold, 0, 0)),
+    ("kernel-log-warning", state(Action::Warn, 0, 0)),
     ("read-only", state(Action::Reboot, 0, MINUTE)),
     ("mount-missing", state(Action::Hold, 0, 0)),
     ("mount-hung", state(Action::Hold, 30 * SECOND, 0)),

@@ -198,6 +198,18 @@ mod tests {
     }
 
     #[test]
+    fn gpu_loss_of_three_lines_is_found_in_a_single_record() {
+        let lines = [
+            "NVRM: The NVIDIA GPU 0000:18:00.0",
+            "NVRM: (PCI ID: 10de:2330) installed in this system has",
+            "NVRM: fallen off the bus and is not responding to commands.",
+        ];
+        for (head, escape) in [("4,9,12,-;", r"\x0a"), ("Jan  5 08:00:01 host kernel: ", "#012")] {
+            assert_eq!(summarize(&[&format!("{head}{}", lines.join(escape))]), ["XID 79"]);
+        }
+    }
+
+    #[test]
     fn nvswitch_errors_are_reported_with_their_severity() {
         let lines = [
             "nvidia-nvswitch3: SXid (PCI:0000:0a:00.0): 12033, Fatal, Link 07 something",
@@ -210,7 +222,8 @@ mod tests {
 
     #[test]
     fn fuzz_grouping_kernel_log_lines_into_faults_never_panics() {
-        const WORDS: [&str; 4] = ["NVRM: ", "23:59:59,", "[18446744073709.551615] ", "\u{e4}"];
+        const WORDS: [&str; 6] =
+            [r"\x", r"\x0a", "NVRM: ", "23:59:59,", "[18446744073709.551615] ", "\u{e4}"];
         let seed = "[ 12.5] NVRM: Xid (PCI:0000:2a:00): 13, a\n\
             Jan 1 08:00:01.25 host kernel: NVRM: Xid (PCI:0000:2a:00): 13, b\n\
             3,7,12500000,-;nvidia-nvswitch3: SXid (PCI:0000:0a:00.0): 12033, Fatal, c";

@@ -20,7 +20,8 @@ impl Line {
             sequence: None,
             at_us: None,
             from_kernel: !is_from_user_space(first),
-            text: first.to_owned(),
+            // Rsyslog writes a line break within a record as `#012`.
+            text: first.replace("#012NVRM", " NVRM"),
         })
     }
 
@@ -32,9 +33,24 @@ impl Line {
         let at_us = fields.next()?.parse().ok()?;
         // The bits above the 3-bit log level are the facility, and facility 0 is the kernel.
         let from_kernel = priority >> 3 == 0;
-        let text = text.to_owned();
+        let text = unescape(text);
         Some(Self { sequence: Some(sequence), at_us: Some(at_us), from_kernel, text })
     }
+}
+
+/// Decodes the `\xNN` that `/dev/kmsg` writes for each backslash and each byte that is not printable
+/// ASCII (`msg_add_ext_text` in `kernel/printk/printk.c`). Control characters become spaces, so a
+/// message of several lines is one line.
+fn unescape(text: &str) -> String {
+    let mut pieces = text.split("\\x");
+    let mut bytes = pieces.next().unwrap_or_default().as_bytes().to_vec();
+    for piece in pieces {
+        match piece.get(..2).and_then(|digits| u8::from_str_radix(digits, 16).ok()) {
+            Some(byte) => bytes.extend([byte].into_iter().chain(piece.bytes().skip(2))),
+            None => bytes.extend("\\x".bytes().chain(piece.bytes())),
+        }
+    }
+    String::from_utf8_lossy(&bytes).replace(char::is_control, " ")
 }
 
 /// Returns whether a syslog line is tagged with a user-space program's name. Such lines are
@@ -46,6 +62,8 @@ fn is_from_user_space(line: &str) -> bool {
     let word = |index: usize| words.get(index).copied().unwrap_or_default();
     let is_time = |text: &str| {
         text.starts_with(|sign: char| sign.is_ascii_digit()) && text.matches(':').count() >= 2
+ // A device's PCI address is followed by a colon.
+ && !text.ends_with(':')
     };
     let tag = if line.starts_with('<') {
         Some(word(3))
@@ -94,6 +112,13 @@ mod tests {
             ("4,1339,5140900,-;NVRM: x; y\n SUBSYSTEM=pci\n", Some(1339), true, "NVRM: x; y"),
             ("30,7,12,-,caller=T1;systemd[1]: hello", Some(7), false, "systemd[1]: hello"),
             ("[  812.5] NVRM: x", None, true, "[  812.5] NVRM: x"),
+            (r"4,8,9,-;a\x0ab\x5cx0a\xc3\xa4\x1b\xz", Some(8), true, r"a b\x0aä \xz"),
+            (
+                "[81200.5] nvidia 0000:18:00.0: AER: x",
+                None,
+                true,
+                "[81200.5] nvidia 0000:18:00.0: AER: x",
+            ),
             ("a,b,c;NVRM", None, true, "a,b,c;NVRM"),
             ("", None, true, ""),
         ];

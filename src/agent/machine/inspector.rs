@@ -18,8 +18,7 @@ use super::{
     files::Files,
     gpus, log_messages,
     memory::Memory,
-    mounts::{self, Mount},
-    nvme, pci, port_addresses, port_counters, port_moves, ports, ram, results,
+    mount_table::Mount, mounts, nvme, pci, port_addresses, port_counters, port_moves, ports, ram, results,
     scan::{Finding, Scan},
     sensors::{self, Readout},
     versions::{self, Facts},
@@ -231,8 +230,8 @@ impl Inspector {
             coverage: Default::default(),
             is_once: !round.waits,
         };
-        let (mut drives, mounts): (_, Vec<Mount>) =
-            (Vec::new(), mounts::check(&mut scan, sys.is_some()));
+        let (mut drives, mounts) =
+            (Vec::new(), mounts::check(&mut scan, sys));
         let watches_root = sys.is_some();
         let sys = usable_sysfs(&mut scan, sys);
         if let Some(sys) = sys {

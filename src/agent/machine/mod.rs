@@ -9,7 +9,7 @@
 //! | `memory`, `tally` | State collected since boot, and recent increases of error counters |
 //! | `cards`, `auxiliary_cards`, `ports`, `port_addresses`, `port_counters`, `port_flaps`, `port_moves`, `lent_ports` | InfiniBand, RoCE and EFA |
 //! | `gpus`, `gpu_fabric`, `pci`, `pci_links` | NVLink and PCIe |
-//! | `ram`, `nvme`, `mounts`, `log_messages`, `versions` | The other scans |
+//! | `ram`, `nvme`, `mounts`, `mount_table`, `log_messages`, `versions` | The other scans |
 //! | `sensors` | Fans and power supplies, through hwmon and the BMC |
 //! | `coverage`, `gpu_coverage`, `settled_coverage` | Which sources the checks can read |
 //! | `results` | Turns observations into check results, applying the configured delays |
@@ -32,8 +32,11 @@ mod lent_ports;
 #[cfg(test)]
 mod links_test;
 mod log_messages;
+#[cfg(test)]
+mod log_messages_test;
 mod memory;
 mod monitor;
+mod mount_table;
 mod mounts;
 mod nvme;
 mod once;

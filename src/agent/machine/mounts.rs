@@ -1,141 +1,152 @@
-//! Detects file systems that are read-only, missing, hung or full.
+//! Detects file systems that are read-only, shut down, missing, hung or full.
 
 use std::{collections::BTreeSet, path::Path};
 
-use rustix::fs::{StatVfs, statvfs};
+use rustix::{
+    fs::{StatVfs, getxattr, statvfs},
+    io::Errno,
+};
 
 use super::{
+    coverage::Source,
     files::Unread,
+    mount_table::{Mount, is_hidden},
     scan::{Scan, State},
 };
 
-const LOCAL_TYPES: [&str; 8] = ["ext2", "ext3", "ext4", "xfs", "btrfs", "f2fs", "zfs", "tmpfs"];
-/// Directories whose mounts are not watched, because programs routinely remount them.
-const IGNORED_DIRS: [&str; 11] = [
-    "/boot",
-    "/dev",
-    "/proc",
-    "/run",
-    "/snap",
-    "/sys",
-    "/usr",
-    "/var/lib/containerd",
-    "/var/lib/containers",
-    "/var/lib/docker",
-    "/var/lib/kubelet",
+const SOURCE: Source =
+    Source { name: "mounts", checks: &["read-only", "mount-missing", "mount-hung", "disk-full"] };
+/// The errors with which a mount reports that its server or its FUSE daemon is gone.
+const OUTAGES: [Errno; 9] = [
+    Errno::IO,
+    Errno::STALE,
+    Errno::NOTCONN,
+    Errno::CONNABORTED,
+    Errno::CONNREFUSED,
+    Errno::TIMEDOUT,
+    Errno::HOSTDOWN,
+    Errno::HOSTUNREACH,
+    Errno::SHUTDOWN,
 ];
-
-/// A line of `mountinfo`. Source: proc_pid_mountinfo(5).
-#[derive(Clone, Debug)]
-pub(super) struct Mount {
-    /// The device number, which all mounts of one file system share.
-    pub(super) device: String,
-    pub(super) point: String,
-    kind: String,
-    pub(super) source: String,
-    /// Whether the file system itself is read-only. Per-mount options are not used, because under
-    /// `ProtectSystem=strict` they are all read-only.
-    is_read_only: bool,
-}
-
-impl Mount {
-    fn parse(line: &str) -> Option<Self> {
-        let (own, of_system) = line.split_once(" - ")?;
-        let (own, of_system): (Vec<_>, Vec<_>) =
-            (own.split(' ').collect(), of_system.split(' ').collect());
-        let escapes = [("\\040", " "), ("\\011", "\t"), ("\\012", "\n"), ("\\134", "\\")];
-        let point = escapes
-            .iter()
-            .fold((*own.get(4)?).to_owned(), |text, (from, to)| text.replace(from, to));
-        let &[kind, source, options] = of_system.get(..3)? else { return None };
-        Some(Self {
-            device: (*own.get(2)?).to_owned(),
-            point,
-            kind: kind.to_owned(),
-            source: source.to_owned(),
-            // After an error, ext4 of Linux 6.15 stays `rw` and adds `emergency_ro`.
-            is_read_only: options.split(',').any(|one| ["ro", "emergency_ro"].contains(&one)),
-        })
-    }
-
-    pub(super) fn is_watched(&self) -> bool {
-        LOCAL_TYPES.contains(&&*self.kind)
-            && !self.source.starts_with("/dev/loop")
-            && !IGNORED_DIRS.iter().any(|folder| Path::new(&self.point).starts_with(folder))
-    }
-}
 
 fn expected<'a>(scan: &Scan<'a>) -> &'a [String] {
     scan.configured().map_or(&[], |expect| &expect.mounts)
 }
 
-/// Checks the mounts and returns them. Unless `watches_all` is set, only the mounts that the pool
-/// expects are checked.
-pub(super) fn check(scan: &mut Scan<'_>, watches_all: bool) -> Vec<Mount> {
+/// Checks the mounts and returns them. Without `sys`, only the mounts that the pool expects are
+/// checked.
+pub(super) fn check(scan: &mut Scan<'_>, sys: Option<&Path>) -> Vec<Mount> {
     let expected = expected(scan);
-    if !watches_all && expected.is_empty() {
+    if sys.is_none() && expected.is_empty() {
         return Vec::new();
     }
+    let Some(mounts) = list(scan) else { return Vec::new() };
+    let is_expected = |mount: &Mount| expected.iter().any(|one| mount.is_at(one));
+    let wanted =
+        mounts.iter().filter(|one| is_expected(one) || (sys.is_some() && one.is_watched()));
+    let (before, mut seen) = (std::mem::take(&mut scan.memory.writable), BTreeSet::new());
+    for mount in wanted {
+        let Mount { device, point, source, .. } = mount;
+        let key = format!("{device} {source} {point}");
+        let was_writable = before.contains(&key);
+        if mount.is_watched() && (was_writable || !mount.is_read_only) {
+            scan.memory.writable.insert(key);
+        }
+        let what = match mount.is_read_only && was_writable {
+            true if seen.insert((device, true)) => "has become read-only",
+            false
+                if is_on_top(&mounts, mount)
+                    && seen.insert((device, false))
+                    && has_shut_down(scan, mount) =>
+            {
+                "has shut down"
+            }
+            _ => continue,
+        };
+        let check = mount.failure_check(scan.files, sys);
+        let message = format!("the file system at {point} ({source}) {what}");
+        scan.note(check, (device, point), State::Bad, message);
+    }
+    for point in expected {
+        check_presence(scan, &mounts, point);
+    }
+    mounts
+}
+
+fn list(scan: &mut Scan<'_>) -> Option<Vec<Mount>> {
     let all = |text: &str| {
         Some(text.lines().filter_map(Mount::parse).collect::<Vec<_>>())
             .filter(|all| !all.is_empty())
     };
-    let mounts = match scan.files.parsed(&scan.proc_dir.join("self/mountinfo"), all) {
-        Ok(mounts) => mounts,
-        Err(Unread::Missing) if expected.is_empty() && scan.memory.writable.is_empty() => {
-            return Vec::new();
+    let mounts = scan.files.parsed(&scan.proc_dir.join("self/mountinfo"), all);
+    match &mounts {
+        Ok(_) => scan.watched(SOURCE),
+        Err(Unread::Missing) if expected(scan).is_empty() && scan.memory.writable.is_empty() => {
+            scan.not_present(SOURCE, "--proc-dir has no self/mountinfo");
         }
         Err(why) => {
-            scan.note_unknown(
-                &["read-only", "mount-missing"],
-                &format!("cannot read mountinfo: {why}"),
-            );
-            return Vec::new();
-        }
-    };
-    let is_at = |mount: &Mount, point: &str| Path::new(&mount.point) == Path::new(point);
-    let (before, mut seen) = (std::mem::take(&mut scan.memory.writable), BTreeSet::new());
-    for mount in mounts.iter().filter(|mount| mount.is_watched()) {
-        let Mount { device, point, source, .. } = mount;
-        let key = format!("{device} {source} {point}");
-        let is_wanted = watches_all || expected.iter().any(|one| is_at(mount, one));
-        if is_wanted && (!mount.is_read_only || before.contains(&key)) {
-            scan.memory.writable.insert(key);
-            if mount.is_read_only && seen.insert(device) {
-                let message = format!("the file system at {point} ({source}) has become read-only");
-                scan.note("read-only", (device, point), State::Bad, message);
-            }
+            let message = format!("cannot read mountinfo: {why}");
+            scan.note_unknown(SOURCE.checks, &message);
+            scan.unreadable(SOURCE, &format!("{message}; check --proc-dir"));
         }
     }
-    for point in expected.iter().filter(|point| !mounts.iter().any(|mount| is_at(mount, point))) {
+    mounts.ok()
+}
+
+/// Returns whether a mount's path leads to its own file system, and not to one mounted over it.
+fn is_on_top(mounts: &[Mount], mount: &Mount) -> bool {
+    mounts
+        .iter()
+        .rfind(|one| one.point == mount.point)
+        .is_some_and(|top| top.device == mount.device)
+}
+
+/// Returns whether XFS or ext4 has shut down. Both stay `rw` and answer `statvfs`, but fail to read
+/// any extended attribute (`xfs_attr_get` and `ext4_xattr_get` in Linux). Reading one of the
+/// `security` namespace needs no permission on the directory.
+fn has_shut_down(scan: &mut Scan<'_>, mount: &Mount) -> bool {
+    let read = |path: &Path| Ok(getxattr(path, "security.navarch", &mut [0_u8; 1]).err());
+    ["xfs", "ext4"].contains(&&*mount.kind)
+        && scan.files.access(Path::new(&mount.point), read) == Ok(Some(Errno::IO))
+}
+
+fn check_presence(scan: &mut Scan<'_>, mounts: &[Mount], point: &str) {
+    if is_hidden(mounts, point) {
+        let message = format!(
+            "the agent's sandbox hides {point}; remove ProtectHome, PrivateTmp or \
+             InaccessiblePaths from its systemd unit"
+        );
+        scan.unreadable(SOURCE, &message);
+        scan.note("mount-missing", (point, point), State::Unknown, message);
+    } else if !mounts.iter().any(|mount| mount.is_at(point)) {
         let state = scan.absent();
         scan.note("mount-missing", (point, point), state, format!("nothing is mounted at {point}"));
     }
-    mounts
 }
 
 /// Checks the free space of the mounts that the pool expects, and of `/` if `watches_root` is set.
 pub(super) fn check_space(scan: &mut Scan<'_>, mounts: &[Mount], watches_root: bool) {
     let points = expected(scan).iter().map(String::as_str).chain(watches_root.then_some("/"));
-    for point in points.collect::<BTreeSet<_>>() {
-        let Some(mount) = mounts.iter().rfind(|one| Path::new(&one.point) == Path::new(point))
-        else {
-            continue;
-        };
-        let part = (point, point);
-        match scan.files.access(Path::new(point), |path| Ok(statvfs(path)?)) {
+    for point in points.filter(|point| !is_hidden(mounts, point)).collect::<BTreeSet<_>>() {
+        let Some(mount) = mounts.iter().rfind(|one| one.is_at(point)) else { continue };
+        let (is_outage, why) = match scan.files.access(Path::new(point), |path| Ok(statvfs(path))) {
             // Skip read-only file systems, because an image such as squashfs is always full.
-            Ok(_) if mount.is_read_only => {}
-            Ok(usage) => note_usage(scan, point, &usage),
-            Err(why) => {
-                if why == Unread::Hung {
-                    let message = format!("the file system at {point} does not respond");
-                    scan.note("mount-hung", part, State::Bad, message);
-                }
-                let message = format!("cannot read the free space of {point}: {why}");
-                scan.note("disk-full", part, State::Unknown, message);
+            Ok(Ok(_)) if mount.is_read_only => continue,
+            Ok(Ok(usage)) => {
+                note_usage(scan, point, &usage);
+                continue;
             }
+            Ok(Err(error)) => (OUTAGES.contains(&error), error.to_string()),
+            Err(why) => (why == Unread::Hung, why.to_string()),
+        };
+        let message = format!("cannot read the free space of {point}: {why}");
+        if is_outage {
+            let message = format!("the file system at {point} is unavailable: {why}");
+            scan.note("mount-hung", (point, point), State::Bad, message);
+        } else {
+            scan.unreadable(SOURCE, &format!("{message}; let the agent's user reach that path"));
         }
+        scan.note("disk-full", (point, point), State::Unknown, message);
     }
 }
 

@@ -7,10 +7,12 @@ use std::{
 
 use super::{
     cards::{address, count_passed_through, is_passed_through},
+    coverage::Source,
     files::{Files, Reading},
     scan::{Expected, MACHINE, Scan, State},
 };
 
+const SOURCE: Source = Source { name: "nvme", checks: &["nvme-down", "nvme-missing"] };
 /// The NVMe model names of cloud network volumes, which can be attached and detached at any time.
 const NETWORK_VOLUMES: [&str; 4] = [
     "Alibaba Cloud Elastic Block Storage",
@@ -37,13 +39,13 @@ pub(super) fn check(
     let names = match scan.files.names(&class) {
         Ok(names) => names,
         Err(why) => {
-            scan.note_unknown(
-                &["nvme-down", "nvme-missing"],
-                &format!("cannot list {}: {why}", class.display()),
-            );
+            let message = format!("cannot list {}: {why}", class.display());
+            scan.note_unknown(SOURCE.checks, &message);
+            scan.unreadable(SOURCE, &message);
             return Vec::new();
         }
     };
+    scan.not_present(SOURCE, "the machine has no local NVMe drive");
     let (mut present, mut folders) = (Vec::new(), Vec::new());
     let mut before = std::mem::take(known);
     for name in names {
@@ -121,6 +123,7 @@ fn state(text: &str) -> Option<&'static str> {
 }
 
 fn check_state(scan: &mut Scan<'_>, state: Reading<&str>, (id, name): (&str, &str)) {
+    scan.watched(SOURCE);
     let (state, message) = match state {
         Ok("live") => {
             scan.memory.drives.insert(id.to_owned(), name.to_owned());
@@ -129,5 +132,8 @@ fn check_state(scan: &mut Scan<'_>, state: Reading<&str>, (id, name): (&str, &st
         Ok(state) => (State::Bad, format!("drive {name} is {state}")),
         Err(why) => (State::Unknown, format!("cannot read the state of drive {name}: {why}")),
     };
+    if state == State::Unknown {
+        scan.unreadable(SOURCE, &message);
+    }
     scan.note("nvme-down", (id, name), state, message);
 }

@@ -60,7 +60,12 @@ impl Machine {
     pub(super) fn after(&mut self, seconds: u64) -> String {
         self.seconds += seconds;
         let (sys_dir, state_file) = (Some(self.path("sys")), Some(self.path("state")));
-        let paths = Paths { sys_dir, proc_dir: self.path("proc"), kernel_log: None, state_file };
+        let paths = Paths {
+            sys_dir,
+            proc_dir: self.path("proc"),
+            kernel_log: Some(self.path("kmsg")).filter(|log| log.exists()),
+            state_file,
+        };
         let inspector = self
             .inspector
             .get_or_insert_with(|| Inspector::open(paths, SystemSpawner::current(), false));

@@ -12,6 +12,7 @@ use navarch_proto::{
         AcknowledgeCommand, BeginAdoption, BreakerForce, BreakerScope, OverrideBreaker, PausePool,
         StartSweep, proposal::Kind,
     },
+    timestamp::to_unix_ms,
 };
 
 use super::{controller::Checks, workload::Workload};
@@ -40,10 +41,14 @@ impl Workload for Queue {
 /// Returns five busy nodes with a check that needs 100 GB/s, and a flag that simulates waiting
 /// jobs.
 async fn checked(when: &[SweepTrigger]) -> (Fixture, Arc<AtomicBool>) {
+    checked_in_groups(2, when).await
+}
+
+async fn checked_in_groups(nodes: u32, when: &[SweepTrigger]) -> (Fixture, Arc<AtomicBool>) {
     let check = ActiveCheck {
         name: "ring".to_owned(),
         diagnostic: "ring".to_owned(),
-        nodes: 2,
+        nodes,
         timeout_ms: 300_000,
         when: when.iter().map(|one| i32::from(*one)).collect(),
         min_bytes_per_second: 100_000_000_000,
@@ -86,10 +91,36 @@ impl Fixture {
 
     /// Acknowledges check commands until none remain. The node `slow` reports only 40 GB/s.
     async fn measure(&mut self, slow: &str) {
+        let rate = |node: &str| if node == slow { 40 } else { 300 };
+        self.print(|node| format!(r#"{{"busbw": {}}}"#, rate(node))).await;
+    }
+
+    /// Runs a sweep and returns its summary. `is_wrong` gets a node and the number of its run.
+    async fn compute(&mut self, is_wrong: impl Fn(&str, usize) -> bool) -> String {
+        self.utilization = 0.0;
+        self.start_sweep().await;
+        let mut runs = Vec::new();
+        self.print(|node| {
+            runs.push(node.to_owned());
+            let number = runs.iter().filter(|one| *one == node).count();
+            format!(r#"{{"busbw": 300, "wrong": {}}}"#, is_wrong(node, number))
+        })
+        .await;
+        self.sweep().message.clone()
+    }
+
+    fn suspects(&self) -> usize {
+        let fleet = self.world.fleet();
+        let now = LogTime::from_ms(to_unix_ms(&self.sweep().created_at.unwrap()));
+        fleet.suspects(fleet.nodes_in_pool("a"), now).len()
+    }
+
+    /// Acknowledges check commands with each node's output, until none remain.
+    async fn print(&mut self, mut output_of: impl FnMut(&str) -> String) {
         while !self.held().is_empty() {
             for node_id in self.held() {
                 let command_id = self.command(&node_id).unwrap().id.to_string();
-                let output = format!(r#"{{"busbw": {}}}"#, if node_id == slow { 40 } else { 300 });
+                let output = output_of(&node_id);
                 let result = CommandResult::Succeeded.into();
                 let answer = AcknowledgeCommand {
                     node_id,
@@ -223,4 +254,42 @@ async fn check_in_progress_marks_no_node_faulty_after_its_bandwidth_threshold_is
     fleet.run(2).await;
     fleet.measure(NODE).await;
     assert_eq!((fleet.sweep().state(), &*fleet.progress(NODE)), (SweepState::Canceled, "none"));
+}
+
+#[rstest::rstest]
+#[tokio::test(flavor = "current_thread")]
+async fn node_that_repeatedly_computes_wrong_values_is_faulty_and_its_partners_are_cleared(
+    #[values(1, 2)] nodes: u32,
+    #[values(2, 3, 99)] good_run: usize,
+) {
+    let (mut fleet, _) = checked_in_groups(nodes, &[]).await;
+    let summary = fleet.compute(|node, run| node == NODE && run % good_run > 0).await;
+    assert_eq!((&*summary, fleet.suspects()), ("4 passed, 1 faulty, 0 without a verdict", 0));
+    let state = fleet.world.fleet();
+    let rules: Vec<_> = state.node(NODE).unwrap().faults().map(|fault| &*fault.rule).collect();
+    assert_eq!(rules, ["wrong-values"]);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn rare_wrong_values_add_up_across_sweeps_despite_good_runs() {
+    let (mut fleet, _) = checked_in_groups(1, &[]).await;
+    for (wrong_run, expected, suspects) in [
+        (1, "4 passed, 0 faulty, 1 without a verdict", 1),
+        (0, "5 passed, 0 faulty, 0 without a verdict", 1),
+        (6, "4 passed, 0 faulty, 1 without a verdict", 1),
+        (2, "4 passed, 1 faulty, 0 without a verdict", 0),
+    ] {
+        let summary = fleet.compute(|node, run| node == NODE && run == wrong_run).await;
+        assert_eq!((&*summary, fleet.suspects()), (expected, suspects));
+    }
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn check_that_computes_wrong_values_on_every_node_blames_none() {
+    let (mut fleet, _) = checked_in_groups(1, &[]).await;
+    fleet.compute(|_, _| true).await;
+    assert_eq!((fleet.sweep().state(), fleet.suspects()), (SweepState::Stopped, 0));
+    let summary = fleet.compute(|node, run| run % 2 == usize::from(node == NODE)).await;
+    assert_eq!(summary, "0 passed, 0 faulty, 5 without a verdict");
+    assert_eq!(fleet.world.fleet().inactive_nodes().count(), 0);
 }

@@ -32,7 +32,14 @@ pub(super) fn clears(
             "a day after the network card's last warning in the kernel log".to_owned()
         }
         "card-fault" => "when the network card recovers or the machine reboots".to_owned(),
-        "read-only" | "nvme-missing" => {
+        "kernel-log-error" => "when the machine reboots, or an mlx5 card recovers".to_owned(),
+        "kernel-log-warning" => "a day after the last such message in the kernel log".to_owned(),
+        "read-only" => {
+            "when the file system is writable, which takes a new mount if the kernel log \
+                        reported the problem"
+                .to_owned()
+        }
+        "nvme-missing" => {
             "when the check passes, which takes a reboot if the kernel log reported the problem"
                 .to_owned()
         }
