@@ -21,6 +21,8 @@ FAILED, TRY_LATER, MISCONFIGURED = 1, 75, 78
 # The request for an interface's IPv4 address, from netdevice(7).
 SIOCGIFADDR = 0x8915
 BYTES_PER_ELEMENT = 4
+# Texts of cudaGetErrorString that only a broken GPU explains, as long as no kernel of this program has run.
+HARDWARE_ERRORS = ("uncorrectable ECC", "uncorrectable NVLink", "hardware error", "hardware stack error", "unspecified launch failure")
 
 
 def end(code: int, reason: str) -> NoReturn:
@@ -127,19 +129,36 @@ def measure(settings: argparse.Namespace, data: torch.Tensor) -> dict[str, float
     return {"busbw": size / float(slowest.min()) * 2 * (ranks - 1) / ranks / 1e9, "wrong": int(all_wrong), "size": size}
 
 
-def work(process: int, settings: argparse.Namespace) -> None:
-    rank, ranks = settings.node * settings.processes + process, len(settings.peers) * settings.processes
+def cannot_start(errors: list[str]) -> NoReturn:
+    faults = [error for error in errors if any(text in error for text in HARDWARE_ERRORS)]
+    end(FAILED if faults else TRY_LATER, (faults or errors)[0])
+
+
+def start(process: int, rank: int, settings: argparse.Namespace) -> torch.Tensor:
+    """Joins the process group and returns the message buffer. If one process cannot start, all end with the same status."""
+    ranks, errors = len(settings.peers) * settings.processes, []
     try:
         if settings.gpus:
             torch.cuda.set_device(process)
         data = torch.empty(settings.elements, dtype=torch.float32, device="cuda" if settings.gpus else "cpu")
-        store = open_store(settings)
-        # If one process cannot start, the others must not report that as a failed collective.
-        store.set(f"ready-{rank}", "")
-        store.wait([f"ready-{other}" for other in range(ranks)])
-        dist.init_process_group("nccl" if settings.gpus else "gloo", store=store, rank=rank, world_size=ranks)
     except (RuntimeError, OSError, ValueError) as error:
-        end(TRY_LATER, f"rank {rank} cannot start: {first_line(error)}")
+        errors.append(f"rank {rank} cannot start: {first_line(error)}")
+    try:
+        store = open_store(settings)
+        store.set(f"ready-{rank}", "".join(errors))
+        errors.extend(filter(None, (store.get(f"ready-{other}").decode() for other in range(ranks))))
+        if not errors:
+            dist.init_process_group("nccl" if settings.gpus else "gloo", store=store, rank=rank, world_size=ranks)
+    except (RuntimeError, OSError, ValueError) as error:
+        errors.append(f"rank {rank} cannot start: {first_line(error)}")
+    if errors:
+        cannot_start(errors)
+    return data
+
+
+def work(process: int, settings: argparse.Namespace) -> None:
+    rank = settings.node * settings.processes + process
+    data = start(process, rank, settings)
     try:
         result = measure(settings, data)
     except RuntimeError as error:
@@ -152,23 +171,29 @@ def work(process: int, settings: argparse.Namespace) -> None:
         sys.exit(FAILED)
 
 
+def work_on_all_gpus(settings: argparse.Namespace) -> None:
+    if settings.processes == 1:
+        work(0, settings)
+        return
+    try:
+        torch.multiprocessing.spawn(work, (settings,), settings.processes)
+    except torch.multiprocessing.ProcessExitedException as error:
+        end(TRY_LATER if error.exit_code == TRY_LATER else FAILED, str(error))
+
+
 def main() -> None:
     settings = read_settings()
     if not settings.gpus:
         choose_gloo_interface(settings.peers[1 - settings.node], settings.port)
     store = meet(settings)
-    if settings.processes == 1:
-        work(0, settings)
-    else:
-        try:
-            torch.multiprocessing.spawn(work, (settings,), settings.processes)
-        except torch.multiprocessing.ProcessExitedException as error:
-            end(TRY_LATER if error.exit_code == TRY_LATER else FAILED, str(error))
-    # The first node's store must outlive the other node's use of it.
-    with contextlib.suppress(RuntimeError, OSError):
-        store.set(f"done-{settings.node}", "")
-        if settings.node == 0:
-            store.wait([f"done-{node}" for node in range(len(settings.peers))])
+    try:
+        work_on_all_gpus(settings)
+    finally:
+        # The first node's store must outlive the other node's use of it.
+        with contextlib.suppress(RuntimeError, OSError):
+            store.set(f"done-{settings.node}", "")
+            if settings.node == 0:
+                store.wait([f"done-{node}" for node in range(len(settings.peers))])
 
 
 if __name__ == "__main__":

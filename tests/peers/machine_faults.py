@@ -4,6 +4,7 @@ hangs, and one that Debian's check_disk rejects. Each agent runs as under a stri
 
 from __future__ import annotations
 
+import errno
 import os
 import pathlib
 import shutil
@@ -101,6 +102,8 @@ def check(programs: Programs, folder: pathlib.Path, remote: StallingMount | None
     expect("a hold ends with its cause", space=[], plugin=["scratch advisory"])
     if remote:
         expect("a mount that responds again is released", hung=[])
+        remote.error = errno.ESTALE
+        expect("a mount that has lost its server holds its node", hung=["disk-full advisory", "mount-hung hold"])
 
 
 def stalling_mount(point: pathlib.Path) -> StallingMount | None:

@@ -17,7 +17,7 @@ ANSWERS = {
 
 
 class StallingMount:
-    """Responds while `responds` is set. Raises OSError if the machine has no FUSE."""
+    """Responds while `responds` is set, with `error` if that is not 0. Raises OSError if the machine has no FUSE."""
 
     def __init__(self, point: pathlib.Path) -> None:
         point.mkdir()
@@ -25,6 +25,7 @@ class StallingMount:
         options = f"fd={self.device},rootmode=40000,user_id=0,group_id=0,allow_other"
         if ctypes.CDLL(None, use_errno=True).mount(b"stalling", bytes(point), b"fuse", 0, options.encode()) != 0:
             raise OSError(ctypes.get_errno(), "cannot mount a FUSE file system")
+        self.error = 0
         self.responds = threading.Event()
         self.responds.set()
         threading.Thread(target=self.serve, daemon=True).start()
@@ -33,5 +34,5 @@ class StallingMount:
         while True:
             _, operation, request = struct.unpack_from("IIQ", os.read(self.device, 1 << 17))
             self.responds.wait()
-            body = ANSWERS.get(operation, b"")
-            os.write(self.device, struct.pack("IiQ", 16 + len(body), 0 if body else -errno.ENOSYS, request) + body)
+            body = b"" if self.error else ANSWERS.get(operation, b"")
+            os.write(self.device, struct.pack("IiQ", 16 + len(body), 0 if body else -(self.error or errno.ENOSYS), request) + body)

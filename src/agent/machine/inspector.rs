@@ -18,7 +18,8 @@ use super::{
     files::Files,
     gpus, log_messages,
     memory::Memory,
-    mount_table::Mount, mounts, nvme, pci, port_addresses, port_counters, port_moves, ports, ram, results,
+    mount_table::Mount,
+    mounts, nvme, pci, port_addresses, port_counters, port_moves, ports, ram, results,
     scan::{Finding, Scan},
     sensors::{self, Readout},
     versions::{self, Facts},
@@ -230,8 +231,7 @@ impl Inspector {
             coverage: Default::default(),
             is_once: !round.waits,
         };
-        let (mut drives, mounts) =
-            (Vec::new(), mounts::check(&mut scan, sys));
+        let (mut drives, mounts) = (Vec::new(), mounts::check(&mut scan, sys));
         let watches_root = sys.is_some();
         let sys = usable_sysfs(&mut scan, sys);
         if let Some(sys) = sys {
