@@ -186,7 +186,7 @@ impl<'a> Plan<'a> {
         for (at, (offer, pool)) in offers.iter_mut().zip(pools).enumerate() {
             if !is_split && !homes[at] {
                 refuse(offer, "a pool that can hold all of its Pods");
-            } else if is_possible && unit.is_postponed(pool, offer) {
+            } else if is_possible && unit.is_deferred(pool, offer) {
                 let nodes = offer.nodes.min(pool.max_nodes);
                 self.shares[at][index] = nodes;
                 refuse(offer, &format!("the next attempt to launch {nodes} machines together"));

@@ -177,7 +177,7 @@ fn candidates<'a>(
     let mut all: BTreeMap<&str, Candidate<'_>> = BTreeMap::new();
     for unit in units(waiting) {
         let offer = unit.offer(pool);
-        if unit.is_postponed(pool, &offer) {
+        if unit.is_deferred(pool, &offer) {
             continue;
         }
         // A gang may need more than `max_nodes`, because it can also wait for another pool.

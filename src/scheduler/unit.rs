@@ -79,7 +79,7 @@ impl<'a> Unit<'a> {
     }
 
     /// Returns whether the pool has given up on jobs of this size for now.
-    pub(crate) fn is_postponed(&self, pool: &PoolWork<'_>, offer: &Offer) -> bool {
+    pub(crate) fn is_deferred(&self, pool: &PoolWork<'_>, offer: &Offer) -> bool {
         let nodes = offer.nodes.min(pool.max_nodes);
         self.first().gang.is_none_or(|gang| gang.size.is_some())
             && pool.gang_limit.is_some_and(|limit| nodes > limit.max(1))

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use navarch_fleet::{FleetState, Instance, LogTime, Node, SchedulingState, doubled_delay_ms};
+use navarch_fleet::{FleetState, Instance, LogTime, Node, Pool, SchedulingState, doubled_delay_ms};
 use navarch_proto::fleet::{DemandBackoffs, FailureKind, WastedRounds};
 use navarch_scheduler::Scheduler;
 
@@ -41,12 +41,12 @@ pub(super) fn observe(
         return;
     }
     let Some(round_ms) = waste.current_ms else { return };
-    // Launch groups and failed launches have backoffs of their own.
     let round = || launched_since(fleet, pool, round_ms);
-    if fleet.pool(pool).is_some_and(|pool| round().any(|one| pool.has_released(one.id.as_str()))) {
+    if fleet.pool(pool).is_some_and(|pool| round().any(|one| is_left_to_group(pool, one))) {
         waste.current_ms = None;
         return;
     }
+    // Failed launches have a backoff of their own.
     let is_released = |one: &Arc<Instance>| {
         !one.is_live() && one.provider_ref.is_some() && one.failure == FailureKind::Unspecified
     };
@@ -82,6 +82,14 @@ pub(super) async fn find_short_jobs(
     {
         backoffs.waste = None;
     }
+}
+
+/// Returns whether a launch group has released the machine to try another zone, or is backing off
+/// by itself. Its first timeout counts, because a job that is submitted again gets a new group.
+fn is_left_to_group(pool: &Pool, instance: &Instance) -> bool {
+    let id = instance.id.as_str();
+    let first = pool.deferred_group().filter(|group| group.attempt <= 1);
+    pool.has_released(id) && first.is_none_or(|group| group.members.iter().all(|one| one != id))
 }
 
 fn launched_since<'a>(
