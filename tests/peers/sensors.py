@@ -15,7 +15,22 @@ from typing import Any
 
 sys.dont_write_bytecode = True  # Keep __pycache__ out of the source tree.
 
-from bmc import AVAILABILITY, FAN, MEMORY, POWER_UNIT, PREDICTIVE, PRESENCE, REDUNDANCY, SEVERITY, SPECIFIC, SUPPLY, TEMPERATURE, THRESHOLD, Bmc, Sensor
+from bmc import (
+    AVAILABILITY,
+    FAN,
+    MEMORY,
+    POWER_UNIT,
+    PREDICTIVE,
+    PRESENCE,
+    REDUNDANCY,
+    SEVERITY,
+    SPECIFIC,
+    SUPPLY,
+    TEMPERATURE,
+    THRESHOLD,
+    Bmc,
+    Sensor,
+)
 from machine_checks import describe
 from machine_tree import Tree
 from programs import PROGRAM, Programs, Replica, free_port, frozen, kill, wait_for
