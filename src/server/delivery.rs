@@ -63,7 +63,7 @@ pub(super) fn join_key(options: &Options) -> Option<JoinKey> {
 /// certificate.
 fn private_ca(replica: &ReplicaConfig) -> Option<String> {
     let (public, peers) = replica.public_tls.as_ref().zip(replica.tls.as_ref())?;
-    let ca = FileLimit::DEFAULT.read_text(&peers.ca).ok()?;
+    let ca = String::from_utf8(FileLimit::DEFAULT.read(&peers.ca).ok()?).ok()?;
     is_issued_by(&FileLimit::DEFAULT.read(&public.cert).ok()?, ca.as_bytes()).then_some(ca)
 }
 

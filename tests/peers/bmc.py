@@ -75,7 +75,7 @@ class Bmc:
         (self.folder / "commands").write_text("\n".join([*lines, "mc_enable 0x20", ""]))
         command = [HOME / "bin/ipmi_sim", "-c", self.folder / "lan.conf", "-f", self.folder / "commands", "-s", self.folder, "-n", "-p"]
         self.process = self.programs.start(self.folder.name, list(map(str, command)), LD_LIBRARY_PATH=LIBRARIES)
-        wait_for("the simulated BMC", lambda: len(self.listing().splitlines()) == len(sensors), self.listing)
+        wait_for("the simulated BMC", lambda: self.sdr("info"))
 
-    def listing(self) -> str:
-        return subprocess.run([self.ipmitool, "sdr", "elist"], capture_output=True, text=True, check=False).stdout
+    def sdr(self, verb: str) -> str:
+        return subprocess.run([self.ipmitool, "sdr", verb], capture_output=True, text=True, check=False).stdout

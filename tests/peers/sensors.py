@@ -137,11 +137,16 @@ def check_faults(tree: Tree, bmc: Bmc) -> None:
         for value in values:
             change(bmc, {name: value})
             found = check(tree, *flags)
-            assert found[:2] == (1, [expected]), f"{found}\n{bmc.listing()}"
+            assert found[:2] == (1, [expected]), f"{found}\n{bmc.sdr('elist')}"
     print(f"ok       {sum(len(values) for _, values, _ in FAULTS)} faults each raise their warning and no other")
     kill(bmc.process)
     expect(check(tree, *flags), 3, covered="unreadable")
     print("ok       a BMC that is down is a blind spot")
+    # The simulator denies writes to this user, so `sdr elist` would fail.
+    bmc.start([])
+    for way in (flags, ("--ipmitool", str(bmc.ipmitool))):
+        expect(check(tree, *way), 0, covered="absent")
+    print("ok       nothing is written to a BMC without records")
 
 
 def check_hwmon(tree: Tree) -> None:

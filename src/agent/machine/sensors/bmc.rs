@@ -1,7 +1,7 @@
 //! Reads the BMC's sensors with `ipmitool`. A read can take minutes, so it is not part of a scan.
 //!
 //! Access to `/dev/ipmi0` includes power control. An unprivileged agent therefore uses the repair
-//! helper, which runs one fixed command.
+//! helper, which runs fixed commands.
 
 use std::{env, fs, path::Path, time::Duration};
 
@@ -22,6 +22,7 @@ pub(in crate::machine) const TIMEOUT: Duration = Duration::from_secs(120);
 /// The time limit of a one-time check. Slurm ends its `HealthCheckProgram` after a minute.
 pub(in crate::machine) const ONCE_TIMEOUT: Duration = Duration::from_secs(30);
 const HELPER_SOCKET: &str = "/run/navarch-repair.socket";
+const ACTION: &str = "sensors";
 /// Longer output may have been truncated. This is enough for about 1,000 sensors.
 const MAX_OUTPUT: usize = MAX_TEXT - 1_024;
 /// Entries of sysfs that show a BMC even if `ipmi_devintf` is not loaded. 38 is its SMBIOS type.
@@ -64,14 +65,30 @@ pub(in crate::machine) async fn read(
         (BmcAccess::Detect, None) => return Readout::default(),
     };
     match program {
-        Ok(mut program) => {
-            if !is_socket(&program.program) {
-                program.arguments.extend(["sdr", "elist"].map(str::to_owned));
+        Ok(program) => match clock.timeout(limit, list(&program, clock, limit * 2)).await {
+            Ok(outcome) => readout(&outcome),
+            Err(_) => {
+                let why = format!("the BMC did not list its sensors within {limit:?}");
+                Gap::Unreadable(failure(&why)).into()
             }
-            readout(&program.run("sensors", clock, limit, "").await)
-        }
+        },
         Err(gap) => gap.into(),
     }
+}
+
+/// Returns the result of `sdr elist`, or that of `sdr info` if the BMC has no records. In that case,
+/// `sdr elist` would write records to the BMC (`ipmi_sdr_start` in ipmitool).
+async fn list(program: &Diagnostic, clock: &Clock, limit: Duration) -> Outcome {
+    if is_socket(&program.program) {
+        return program.run(ACTION, clock, limit, "").await;
+    }
+    let [info, elist] = ["info", "elist"].map(|verb| {
+        let mut command = program.clone();
+        command.arguments.extend(["sdr", verb].map(str::to_owned));
+        command
+    });
+    let info = info.run(ACTION, clock, limit, "").await;
+    if sdr::has_no_records(&info.output) { info } else { elist.run(ACTION, clock, limit, "").await }
 }
 
 fn detect(sys: &Path) -> Result<Diagnostic, Gap> {

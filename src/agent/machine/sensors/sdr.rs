@@ -55,6 +55,11 @@ struct Row<'a> {
     reading: &'a str,
 }
 
+/// Returns whether this is the output of `ipmitool sdr info` for an empty repository.
+pub(super) fn has_no_records(output: &str) -> bool {
+    output.lines().any(|line| line.split_whitespace().eq(["Record", "Count", ":", "0"]))
+}
+
 pub(super) fn parse(output: &str) -> Readout {
     let rows: Vec<_> = output.split(['\n', '\r']).filter_map(Row::parse).collect();
     let mut readout = Readout::default();
@@ -64,7 +69,7 @@ pub(super) fn parse(output: &str) -> Readout {
             None => readout.others.extend((row.status != "ns").then(|| row.unique_name())),
         }
     }
-    if readout.sensors.is_empty() && !readout.others.is_empty() {
+    if has_no_records(output) || (readout.sensors.is_empty() && !readout.others.is_empty()) {
         readout.gap = Some(Gap::Absent("the BMC has no sensor for a fan or a power supply"));
     } else if readout.sensors.iter().all(|sensor| sensor.level == Level::NoReading) {
         let why = "`ipmitool sdr elist` has no reading of a fan or a power supply; check the BMC";
