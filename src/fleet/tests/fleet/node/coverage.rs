@@ -45,8 +45,8 @@ fn blind_spot_of_a_thousand_nodes_is_one_problem_that_survives_a_snapshot_and_th
 
 #[test]
 fn fuzz_reported_coverage_adds_no_source_and_is_logged_only_once() {
-    let words = ["unreadable", "\nnvme unreadable x", "|"];
-    Target::document("coverage", &words).cases(300).seed("bmc|unreadable|no access").check(
+    const WORDS: [&str; 3] = ["unreadable", "\nnvme unreadable x", "|"];
+    Target::document("coverage", &WORDS).cases(300).seed("bmc|unreadable|no access").check(
         |input| {
             let text = String::from_utf8_lossy(input);
             let mut parts = text.splitn(3, '|');
