@@ -77,13 +77,15 @@ def ipoib(*states: str) -> Step:
 ZERO, LOCAL, IPV4, IPV6 = "0000:" * 7 + "0000", "fe80:" + "0000:" * 6 + "0001", "0000:" * 5 + "ffff:0a00:0001", "fd00:" + "0000:" * 6 + "0001"
 ROCE = steps(*(steps(port("link_layer", "Ethernet", n), pci(address(n), f"net/eth{n}/mtu", "9000"), gid(1, LOCAL, n), gid(3, IPV4, n)) for n in RAILS))
 ADVERTISED = write("proc/net/ipv6_route", "\n".join(f"{0:032} 00 {0:032} 00 fe80{1:028} 00000400 00000001 00000000 00450003 eth{n}" for n in RAILS))
-DEAD = "port-down=reboot port-downed=warn"
+DEAD = "port-down=hold port-downed=warn"
 NVLINK = gpus(*FABRIC)
 
 CASES = [
     Case("healthy", "", steps(ROCE, NVLINK), id),
     Case("advertised-routes", DEAD, steps(ROCE, ADVERTISED, routes(eth0=100)), DOWN),
     Case("only-advertised-routes", DEAD, steps(ROCE, ADVERTISED), DOWN),
+    Case("routed-rail-flaps", "port-downed=warn port-flaps=hold", steps(ROCE, ADVERTISED), port("counters/link_downed", "9")),
+    Case("routed-rail-is-expected", "port-down=reboot port-downed=warn", steps(ROCE, ADVERTISED), DOWN, "--expect ports=4"),
     Case("backup-routes", DEAD, steps(ROCE, routes(eth0=99, eth1=100, eth2=101)), DOWN),
     Case("equal-routes", DEAD, steps(ROCE, routes(eth0=0, eth1=0, eth2=0, eth3=0)), DOWN),
     Case("route-has-moved", DEAD, steps(ROCE, routes(eth1=200), lambda tree: inspect(tree, ""), routes(eth0=100, eth1=200)), DOWN),
@@ -118,7 +120,7 @@ CASES = [
     Case("bridge-errors", "pcie-errors=warn", id, pci(GPU, "../aer_dev_correctable", AER.format(1000, "COR"))),
     Case("bridge-fatal", "pcie-bridge-fatal=hold", id, pci(RAIL, f"{SWITCH}/aer_dev_fatal", AER.format(2, "FATAL"))),
     Case("root-port-fatal", "pcie-bridge-fatal=hold", id, pci(GPU, f"{ROOT_PORT}/aer_rootport_total_err_fatal", "2")),
-    Case("two-without-nvlinks", "nvlink-down=reset-gpu", gpus("switch *", "links * 0", "links 2 12")),
+    Case("two-without-nvlinks", "nvlink-down=hold", gpus("switch *", "links * 0", "links 2 12")),
     Case("all-without-nvlinks", "nvlink-down=warn", gpus(*FABRIC, "links * 0")),
     Case("no-nvlink-bridges", "", gpus("links * 0")),
     Case("no-partition", "nvlink-fabric=hold", gpus(*FABRIC, f"mask 1 {0x4AA}")),

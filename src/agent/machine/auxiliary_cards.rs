@@ -3,11 +3,14 @@
 
 use std::{collections::BTreeSet, path::Path};
 
+use navarch_proto::api::GetMachineChecksResponse;
+
 use super::{
     cards::{Card, slot},
     files::Files,
+    memory::Memory,
     ports,
-    scan::Scan,
+    scan::{Finding, Scan},
 };
 
 /// A routing table in `/proc/net`, with the positions of its columns. Sources: `fib_route_seq_show`
@@ -28,26 +31,38 @@ const TABLES: [Table; 2] = [
 ];
 
 impl Table {
-    /// Returns the interfaces of the default routes with the lowest metric, if there is any.
-    fn preferred(&self, text: &str) -> Option<BTreeSet<String>> {
+    /// Returns the metric and the interface of each default route.
+    fn default_routes(&self, scan: &mut Scan<'_>) -> BTreeSet<(u32, String)> {
+        let text = scan.files.text(&scan.proc_dir.join("net").join(self.file)).unwrap_or_default();
         let routes = text.lines().filter_map(|line| {
             let field = |at: usize| line.split_ascii_whitespace().nth(at);
             field(self.mask).filter(|mask| mask.bytes().all(|digit| digit == b'0'))?;
             // Routes that reject their packets have one of these names.
             let name = field(self.interface).filter(|name| !["lo", "*"].contains(name))?;
-            Some((u32::from_str_radix(field(self.metric)?, self.metric_radix).ok()?, name))
+            Some((
+                u32::from_str_radix(field(self.metric)?, self.metric_radix).ok()?,
+                name.to_owned(),
+            ))
         });
-        let routes: Vec<_> = routes.collect();
-        let lowest = routes.iter().min()?.0;
-        Some(routes.iter().filter(|one| one.0 == lowest).map(|one| one.1.to_owned()).collect())
+        routes.collect()
     }
 }
 
 /// Records which of the cards are auxiliary.
 pub(super) fn classify(scan: &mut Scan<'_>, sys: &Path, cards: &[Card]) {
+    let tables = TABLES.map(|table| table.default_routes(scan));
+    let all = tables.iter().flatten().map(|route| route.1.clone()).collect();
+    scan.memory.default_routes.extend(cards_below(scan.files, sys, cards, all));
     // A failing card takes its route with it, so the last answer applies while there is no route.
-    if let Some(routed) = routed(scan, sys, cards) {
-        scan.memory.default_routes = routed;
+    if let Some((routes, lowest)) = tables.iter().find_map(|one| Some((one, one.first()?.0))) {
+        let preferred = routes.iter().filter(|route| route.0 == lowest);
+        let preferred: Vec<_> = preferred.map(|route| route.1.clone()).collect();
+        let is_tie = preferred.len() > 1;
+        scan.memory.front_ends = cards_below(scan.files, sys, cards, preferred);
+        // Equal routes over half of the cards or more are those of the rails.
+        if is_tie && 2 * scan.memory.front_ends.len() >= cards.len() {
+            scan.memory.front_ends.clear();
+        }
     }
     for card in cards {
         if manages_switches(scan.files, card, cards) {
@@ -56,27 +71,40 @@ pub(super) fn classify(scan: &mut Scan<'_>, sys: &Path, cards: &[Card]) {
     }
 }
 
-pub(super) fn is_auxiliary(scan: &Scan<'_>, card: &Card) -> bool {
-    scan.memory.default_routes.contains(&card.address)
-        || scan.memory.switch_managers.contains(slot(&card.address))
+/// Returns whether a finding is about a card that may be a standby for the machine's own traffic
+/// instead of a rail. It starts no repair, unless the pool sets the action or expects the port.
+pub(super) fn may_be_standby(
+    memory: &Memory,
+    settings: &GetMachineChecksResponse,
+    finding: &Finding,
+) -> bool {
+    let (check, pool) = (&*finding.check, settings.checks.as_ref());
+    let is_set =
+        pool.and_then(|pool| pool.checks.get(check)).is_some_and(|one| !one.action.is_empty());
+    let expectations = [pool.and_then(|pool| pool.expect.as_ref()), settings.majority.as_ref()];
+    let is_expected = ports::CHECKS.contains(&check)
+        && expectations.iter().flatten().any(|one| one.ports.is_some());
+    memory.default_routes.contains(ports::address_of(&finding.id))
+        && (check.starts_with("port-") || check.starts_with("pcie-"))
+        && !is_set
+        && !is_expected
 }
 
-/// Returns the addresses of the cards under the preferred default route.
-fn routed(scan: &mut Scan<'_>, sys: &Path, cards: &[Card]) -> Option<BTreeSet<String>> {
-    let preferred = TABLES.iter().find_map(|table| {
-        table.preferred(&scan.files.text(&scan.proc_dir.join("net").join(table.file)).ok()?)
-    })?;
-    let is_tie = preferred.len() > 1;
-    let (mut pending, mut seen) = (Vec::from_iter(preferred), BTreeSet::new());
+/// Returns the addresses of the cards below the `pending` interfaces.
+fn cards_below(
+    files: &mut Files,
+    sys: &Path,
+    cards: &[Card],
+    mut pending: Vec<String>,
+) -> BTreeSet<String> {
+    let mut seen = BTreeSet::new();
     while let Some(name) = pending.pop() {
         if seen.insert(name.clone()) {
-            pending.extend(lower_interfaces(scan.files, sys, &name));
+            pending.extend(lower_interfaces(files, sys, &name));
         }
     }
     let routed = cards.iter().filter(|card| card.interfaces.iter().any(|one| seen.contains(one)));
-    let routed: BTreeSet<_> = routed.map(|card| card.address.clone()).collect();
-    // Equal routes over half of the cards or more are those of the rails.
-    Some(if is_tie && 2 * routed.len() >= cards.len() { BTreeSet::new() } else { routed })
+    routed.map(|card| card.address.clone()).collect()
 }
 
 /// Returns the interfaces directly below a bond, a bridge or a VLAN.

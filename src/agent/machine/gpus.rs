@@ -24,8 +24,10 @@ pub(super) fn check(scan: &mut Scan<'_>, gpus: &[GpuLinks]) {
     let total: Option<u32> = gpus.iter().map(|gpu| gpu.nvlinks).sum();
     let Some(total) = total.filter(|_| !gpus.is_empty()) else { return };
     scan.memory.best("nvlinks", total);
-    let is_explained =
-        scan.findings.iter().any(|one| one.check == "nvlink-down" && one.state != State::Good);
+    let is_explained = scan
+        .findings
+        .iter()
+        .any(|one| one.check == "nvlink-down" && !matches!(one.state, State::Good | State::Held));
     let expected = scan.expected("nvlinks", |one| one.nvlinks, total);
     if let Some(expected) = expected.filter(|one| total < one.count && !is_explained) {
         let (state, wanted, source) = (scan.absent(), expected.count, expected.source);
@@ -42,14 +44,11 @@ pub(super) fn check(scan: &mut Scan<'_>, gpus: &[GpuLinks]) {
     }
 }
 
-/// Returns the number of NVLinks that comparable GPUs have, if `gpu` has fewer.
+/// Returns the number of NVLinks that most other GPUs have, if `gpu` has fewer.
 fn links_of_peers(gpus: &[GpuLinks], gpu: &GpuLinks) -> Option<u32> {
     let peers = gpus.iter().filter(|one| one.model == gpu.model).filter_map(|one| one.nvlinks);
     let (own, peers): (u32, Vec<u32>) = (gpu.nvlinks?, peers.collect());
     let most = *peers.iter().max()?;
-    if own == 0 && gpus.iter().any(|one| one.model == gpu.model && one.has_fixed_links) {
-        return (most > 0).then_some(most);
-    }
     let full = peers.iter().filter(|links| **links == most).count();
     // PCIe GPUs are joined in pairs by optional NVLink bridges, so some may have no NVLinks by
     // design.
@@ -77,7 +76,11 @@ fn check_links(
         return;
     }
     let best = scan.memory.best(&key, gpu.nvlinks.unwrap_or(0));
-    let wanted = links_of_peers(gpus, gpu).unwrap_or(0).max(best);
+    let usual = links_of_peers(gpus, gpu).unwrap_or(0);
+    // Links on the board are not optional, however many GPUs lack them.
+    let on_board = gpus.iter().filter(|one| one.model == gpu.model && one.has_fixed_links);
+    let on_board = on_board.filter_map(|one| one.nvlinks).max().filter(|_| gpu.nvlinks == Some(0));
+    let wanted = usual.max(best).max(on_board.unwrap_or(0));
     let Some(active) = gpu.nvlinks.filter(|_| wanted > 0) else {
         if wanted > 0 {
             scan.note(
@@ -91,7 +94,9 @@ fn check_links(
     };
     let state = match active {
         _ if active < best => State::Bad,
-        _ if active < wanted => scan.absent(),
+        _ if active < usual => scan.absent(),
+        _ if active < wanted && scan.absent() == State::Starting => State::Starting,
+        _ if active < wanted => State::Held,
         _ => State::Good,
     };
     scan.note(

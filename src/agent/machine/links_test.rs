@@ -45,8 +45,8 @@ async fn port_of_the_default_route_counts_toward_the_number_that_other_nodes_rep
 async fn fuzz_malformed_gid_tables_and_routes_never_request_a_repair() {
     let ipv6_route = "0 00 0 00 fe80 00000400 00000001 00000000 00450003 eth1";
     let seed = [ADDRESS, "RoCE v2", "eth1", ROUTE, ipv6_route].join("\n");
-    let words = ["::", "fe80::1", "fd00::1", "IB/RoCE v1", "lo", "ffffffff"];
-    Target::document("machine-addresses", &words).cases(100).seed(seed.into_bytes()).check(
+    let words = &["::", "fe80::1", "fd00::1", "IB/RoCE v1", "lo", "ffffffff"];
+    Target::document("machine-addresses", words).cases(100).seed(seed.into_bytes()).check(
         |input| {
             let (mut machine, text) = (roce(), String::from_utf8_lossy(input));
             let mut lines = text.lines();
@@ -78,8 +78,8 @@ async fn fuzz_malformed_files_of_pcie_bridges_never_request_a_repair() {
         ("0000:01:00.0/current_link_speed", "32.0 GT/s PCIe"),
     ];
     let seed = files.map(|(_, text)| text).join("\n");
-    let words = ["Unknown", "2.5 GT/s", "8", "63"];
-    Target::document("machine-bridges", &words).cases(100).seed(seed.clone().into_bytes()).check(
+    let words = &["Unknown", "2.5 GT/s", "8", "63"];
+    Target::document("machine-bridges", words).cases(100).seed(seed.clone().into_bytes()).check(
         |input| {
             let (mut machine, card) =
                 (Machine::new(), format!("{ROOT}/0000:01:00.0/0000:02:00.0/0000:03:00.0"));

@@ -24,6 +24,8 @@ pub(super) struct Memory {
     /// The MTU and the number of queues of each RoCE port's interface.
     pub(super) interface_settings: BTreeMap<String, (u64, usize)>,
     /// The network cards under the last preferred default route.
+    pub(super) front_ends: BTreeSet<String>,
+    /// The network cards that have had any default route since boot.
     pub(super) default_routes: BTreeSet<String>,
     /// The PCI slots of the cards that manage NVSwitches.
     pub(super) switch_managers: BTreeSet<String>,

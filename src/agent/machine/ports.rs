@@ -4,7 +4,6 @@
 use std::{collections::BTreeSet, path::Path};
 
 use super::{
-    auxiliary_cards::is_auxiliary,
     cards::{Card, count_passed_through, is_passed_through, slot},
     coverage::Source,
     files::Files,
@@ -76,6 +75,11 @@ pub(super) fn check(scan: &mut Scan<'_>, sys: &Path, cards: &[Card], waits: bool
     check_without_auxiliary(scan, sys, &working);
 }
 
+fn is_auxiliary(scan: &Scan<'_>, card: &Card) -> bool {
+    scan.memory.front_ends.contains(&card.address)
+        || scan.memory.switch_managers.contains(slot(&card.address))
+}
+
 fn check_port(
     scan: &mut Scan<'_>,
     sys: &Path,
@@ -133,7 +137,7 @@ fn diagnose_outage(
             u32::from(was_set_down && card.is_turned_off(scan.files, sys, number));
         // The second port of the card with the default route often has no cable.
         working.has_unused |=
-            scan.memory.default_routes.iter().all(|one| slot(one) != slot(&card.address));
+            scan.memory.front_ends.iter().all(|one| slot(one) != slot(&card.address));
         // In these states the physical link is up, so the port is cabled to a running peer.
         if ["INIT", "ARMED"].contains(&state) && scan.absent() == State::Bad {
             return (
@@ -333,6 +337,6 @@ fn explain_shortfall(
 }
 
 /// Returns the PCI address in a port's ID.
-fn address_of(id: &str) -> &str {
+pub(super) fn address_of(id: &str) -> &str {
     id.rsplit_once('/').map_or(id, |(address, _)| address)
 }

@@ -8,6 +8,7 @@ use navarch_agent_protocol::machine_checks::{Action, RELEASE_AFTER_MS, Rule, pro
 use navarch_proto::api::{GetMachineChecksResponse, HealthCheckResult, HealthStatus};
 
 use super::{
+    auxiliary_cards::may_be_standby,
     memory::{Memory, Open},
     scan::{Finding, State, rule, span},
 };
@@ -32,6 +33,9 @@ pub(super) fn conclude<'a>(
     for finding in by_part.into_values() {
         let of = if is_custom(&finding.check) { Rule::of_custom } else { Rule::of };
         let mut rule = of(&finding.check, settings.checks.as_ref().unwrap_or(&Default::default()));
+        if may_be_standby(memory, settings, &finding) {
+            rule.action = rule.action.min(Action::Hold);
+        }
         if !waits {
             (rule.after_ms, rule.hold_for_ms) = (0, 0);
         }
