@@ -33,7 +33,7 @@ pub(super) fn observe(
     let (Some(waste), now_ms) = (&mut backoffs.waste, view.at_ms) else { return };
     let has_worked = |node: &Arc<Node>| {
         view.node(node.id.as_str()).is_some_and(|seen| !seen.work.is_empty())
-            || node.track_record.iter().flat_map(|record| &record.days).any(|day| day.jobs > 0)
+            || node.has_finished_jobs()
     };
     let is_old = waste.count > 0 && waste.until_ms.saturating_add(MEMORY_MS) < now_ms;
     if is_old || nodes_since(fleet, pool, waste.first_ms).any(has_worked) {

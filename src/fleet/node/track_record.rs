@@ -40,6 +40,12 @@ impl Node {
         LogTime::optional(self.track_record.as_ref()?.repaired_ms)
     }
 
+    /// Returns whether the node's statistics include a finished job.
+    #[doc(hidden)]
+    pub fn has_finished_jobs(&self) -> bool {
+        self.track_record.iter().flat_map(|record| &record.days).any(|day| day.jobs > 0)
+    }
+
     pub(crate) fn track_record_mut(&mut self) -> &mut TrackRecord {
         Arc::make_mut(self.track_record.get_or_insert_default())
     }
