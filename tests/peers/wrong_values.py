@@ -55,7 +55,7 @@ def wrong_values(programs: Programs) -> None:
     kill(replica.process)
     replica.process = programs.start("restarted", [PROGRAM, "server", "--config", str(programs.folder / "replica.yaml")])
     sweep("001", 1, f"found 1 faulty node: {BAD}")
-    wait_for("the problem", lambda: "no repair for that is allowed" in str(replica.query("status")))
+    wait_for("the problem", lambda: "fix it and uncordon it" in str(replica.query("status")))
     assert BAD not in active() and not (programs.folder / "rebooted").exists()
     print("ok       a restarted leader counts the third run, and no reboot returns the node to service")
 

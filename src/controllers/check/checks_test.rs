@@ -258,16 +258,33 @@ async fn check_in_progress_marks_no_node_faulty_after_its_bandwidth_threshold_is
 
 #[rstest::rstest]
 #[tokio::test(flavor = "current_thread")]
-async fn node_that_repeatedly_computes_wrong_values_is_faulty_and_its_partners_are_cleared(
+async fn node_that_repeatedly_computes_wrong_values_is_held_and_its_partners_are_cleared(
     #[values(1, 2)] nodes: u32,
-    #[values(2, 3, 99)] good_run: usize,
+    #[values(2, 3)] good_run: usize,
 ) {
     let (mut fleet, _) = checked_in_groups(nodes, &[]).await;
     let summary = fleet.compute(|node, run| node == NODE && run % good_run > 0).await;
     assert_eq!((&*summary, fleet.suspects()), ("4 passed, 1 faulty, 0 without a verdict", 0));
-    let state = fleet.world.fleet();
-    let rules: Vec<_> = state.node(NODE).unwrap().faults().map(|fault| &*fault.rule).collect();
-    assert_eq!(rules, ["wrong-values"]);
+    fleet.report(NODE, vec![]).await;
+    fleet.run(HOUR).await;
+    assert_eq!((fleet.status(NODE), &*fleet.progress(NODE)), (NodeStatus::Unhealthy, "none"));
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn node_with_only_wrong_values_is_rebooted_and_then_held_despite_good_runs() {
+    let (mut fleet, _) = checked_in_groups(1, &[]).await;
+    fleet.compute(|node, _| node == NODE).await;
+    fleet.finish_drain(NODE).await;
+    fleet.answer(NODE, "reboot", "").await;
+    fleet.register_checked(NODE, "boot-2");
+    fleet.report(NODE, vec![]).await;
+    let mut runs = 0;
+    let output = |_: &str| {
+        runs += 1;
+        format!(r#"{{"busbw": 300, "wrong": {}}}"#, runs == 4)
+    };
+    fleet.print(output).await;
+    assert_eq!((fleet.status(NODE), &*fleet.progress(NODE)), (NodeStatus::Unhealthy, "none"));
 }
 
 #[tokio::test(flavor = "current_thread")]

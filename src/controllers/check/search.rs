@@ -107,13 +107,9 @@ impl Search<'_> {
                 ..nothing
             });
         }
-        let mut prepare = self.later_round();
+        let (verdicts, mut prepare) = (self.new_verdicts(), self.later_round());
         if prepare.is_empty() {
             prepare = self.control_round().unwrap_or_default();
-        }
-        let mut verdicts = self.new_verdicts();
-        if !prepare.is_empty() || self.may_continue_later(now) {
-            verdicts.retain(|one| self.missing_controls(&one.node_id) == 0);
         }
         if !verdicts.is_empty() || !prepare.is_empty() {
             return Some(AdvanceSweep { verdicts, prepare, ..nothing });
@@ -164,7 +160,7 @@ impl Search<'_> {
             let (node_id, evidence) = (member.node_id.clone(), self.evidence(&member.node_id));
             let (verdict, run, reason) = match (standing.passed, standing.failed.last()) {
                 _ if member.verdict() == CheckVerdict::Faulty => return None,
-                _ if evidence == Some(Evidence::Conclusive) => {
+                (Some(_), _) if evidence == Some(Evidence::Conclusive) => {
                     return Some(SweepNode {
                         reason: self.describe_evidence(&node_id)?,
                         node_id,

@@ -108,7 +108,9 @@ impl Search<'_> {
     /// Returns how many control runs a node's verdict waits for. Control runs that keep failing
     /// are given up.
     pub(super) fn missing_controls(&self, id: &str) -> usize {
-        let Some(Evidence::NeedsControl(missing)) = self.evidence(id) else { return 0 };
+        // A node that never passes is judged like one with any other failure.
+        let evidence = self.standings.get(id).passed.and_then(|_| self.evidence(id));
+        let Some(Evidence::NeedsControl(missing)) = evidence else { return 0 };
         let is_futile =
             |run: &&CheckRun| run.round == CONTROL_ROUND && run.state() != CheckRunState::Passed;
         if current_runs(self.sweep).filter(is_futile).count() < CLEAN_RUNS { missing } else { 0 }

@@ -142,7 +142,7 @@ fn fault_behavior(node: &Node) -> &'static str {
     let mut events = node.faults().filter_map(|fault| fault.event.as_deref());
     if events.any(|event| event.event_type() == HealthEventType::Xid) {
         "XID"
-    } else if node.faults().any(|fault| &*fault.rule == "wrong-values") {
+    } else if node.conditions().iter().any(|one| one.is_wrong_values()) {
         "SDC"
     } else if node.faults().any(|fault| &*fault.rule == "active-check") {
         "PERFORMANCE"

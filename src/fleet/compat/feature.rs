@@ -80,7 +80,7 @@ pub enum Feature {
     ExpectedDriver,
     /// Any join token that may register a node readmits it after a reset.
     Readmission,
-    /// Wrong values in active checks are remembered, and are a fault of their own.
+    /// Wrong values in active checks are remembered, and can hold a node.
     WrongValues,
     /// A machine without a recorded price counts at the configured one.
     ConfiguredPrices,

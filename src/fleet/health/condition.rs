@@ -10,6 +10,8 @@ use crate::{operation::repair_action::RepairAction, time::LogTime};
 pub const NEAR_MS: u64 = 3_900_000;
 /// How long an interruption notice lasts past its scheduled time or maintenance window: 30 minutes.
 const NOTICE_GRACE_MS: u64 = 1_800_000;
+/// The name of the condition for intermittent wrong values in active checks.
+pub(crate) const WRONG_VALUES_RULE: &str = "wrong-values";
 
 named_enum! {
     /// What a condition means for its node, from least to most severe.
@@ -137,6 +139,14 @@ impl Condition {
     /// Returns whether the condition only blocks new jobs (no repair), and is not overridden.
     pub fn is_hold(&self) -> bool {
         self.class == ConditionClass::Hold && self.overridden_at.is_none()
+    }
+
+    /// Returns whether this is the hold for wrong values, which only an operator clears.
+    pub fn is_wrong_values(&self) -> bool {
+        // A custom check or a health rule may have the same name.
+        self.source == ConditionSource::Event
+            && self.event.is_none()
+            && *self.rule == *WRONG_VALUES_RULE
     }
 
     /// Returns the least disruptive repair that is expected to clear a fault, if one is known. A

@@ -78,7 +78,7 @@ fn class_of(condition: &Condition, is_maintained: bool) -> IncidentClass {
         _ if is_maintained && condition.event.is_none() => IncidentClass::Maintenance,
         _ if SOFTWARE_CHECKS.contains(&&*condition.rule) => IncidentClass::Software,
         _ if APPLICATION_XIDS.contains(&xid(condition)) => IncidentClass::Application,
-        _ if condition.may_be_fault() => IncidentClass::Hardware,
+        _ if condition.may_be_fault() || condition.is_wrong_values() => IncidentClass::Hardware,
         _ => IncidentClass::Software,
     }
 }

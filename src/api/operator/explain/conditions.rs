@@ -170,6 +170,9 @@ fn clears(fleet: &FleetState, node: &Node, one: &Condition) -> String {
         (ConditionSource::Notice, _) => {
             "when the cloud's interruption notice is withdrawn or expires".to_owned()
         }
+        (ConditionSource::Event, _) if one.is_wrong_values() => {
+            format!("only with `navarch uncordon {}`", node.id)
+        }
         (ConditionSource::Event, ConditionClass::Advisory | ConditionClass::Hold) => {
             "with a health report that no longer has this event".to_owned()
         }

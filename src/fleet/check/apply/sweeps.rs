@@ -189,10 +189,14 @@ fn judge(state: &mut FleetState, context: &mut Context<'_>, sweep: &mut Sweep, v
             node.count_today(now, |day| day.failed_checks = day.failed_checks.saturating_add(1));
         });
         let reason = format!("{check} ({}): {}", sweep_name(sweep.id), member.reason);
-        findings::record_failed_check(state, context, id, &reason, member.wrong_values);
-        if member.wrong_values {
-            wrong_runs::forget(state, &sweep.pool, now, |own, run| own == id || run.partner == id);
+        match member.wrong_values {
+            true => findings::hold_for_wrong_values(state, context, id, &reason),
+            false => findings::record_failed_check(state, context, id, &reason),
         }
+        // A node that gets a repair keeps its runs, so that one good run does not clear it.
+        wrong_runs::forget(state, &sweep.pool, now, |own, run| {
+            run.partner == id || (own == id && member.wrong_values)
+        });
     }
     sweep.nodes[index] = member;
 }

@@ -9,7 +9,7 @@ use super::reports::{finding, follow_conditions, merge, with_past};
 use crate::{
     compat::feature::Feature,
     event::Context,
-    health::condition::{Condition, ConditionClass, ConditionSource},
+    health::condition::{Condition, ConditionClass, ConditionSource, WRONG_VALUES_RULE},
     node::model::Node,
     operation::{apply::lifecycle::edit, model::Operation, repair_action::RepairAction},
     outcome::Refusal,
@@ -23,8 +23,6 @@ use crate::{
 const END_RULE: &str = "capacity-end";
 /// The name of the condition for a failed active check.
 const CHECK_RULE: &str = "active-check";
-/// The name of the condition for repeated wrong values in active checks.
-const WRONG_VALUES_RULE: &str = "wrong-values";
 
 /// Sets or clears the node's scheduler fault after a change in whether its scheduler can use it.
 pub(crate) fn follow_readiness(state: &mut FleetState, context: &mut Context<'_>, node: &Node) {
@@ -69,26 +67,39 @@ pub(crate) fn record_end(
 }
 
 /// Records a failed active check as a fault of the node. The first repair is a reboot, which
-/// retrains the node's links. Wrong values skip it, because no later run could show that it helped.
+/// retrains the node's links.
 pub(crate) fn record_failed_check(
     state: &mut FleetState,
     context: &mut Context<'_>,
     id: &str,
     reason: &str,
-    has_wrong_values: bool,
 ) {
     let Some(node) = state.nodes.get(id).filter(|node| !state.is_leaving(node)).cloned() else {
         return;
     };
-    let (rule, repair) = match has_wrong_values {
-        true => (WRONG_VALUES_RULE, RepairAction::Replace),
-        false => (CHECK_RULE, RepairAction::Reboot),
-    };
-    let action = repair.name().to_owned();
+    let action = RepairAction::Reboot.name().to_owned();
     let event = DecidingEvent { gpu_index: -1, action, ..DecidingEvent::default() };
-    let finding = finding(rule, reason, Some(&event), context.now);
+    let finding = finding(CHECK_RULE, reason, Some(&event), context.now);
     let fault = Condition::new(ConditionSource::Event, ConditionClass::Fault, finding);
     let fault = with_past(state, &node, fault, context.now);
     edit(state, id, |lifecycle| merge(lifecycle, fault));
+    follow_conditions(state, context, &node);
+}
+
+/// Keeps work off a node whose wrong values are intermittent. Nothing is repaired, because no later
+/// run could show that a repair has helped.
+pub(crate) fn hold_for_wrong_values(
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+    id: &str,
+    reason: &str,
+) {
+    let Some(node) = state.nodes.get(id).filter(|node| !state.is_leaving(node)).cloned() else {
+        return;
+    };
+    let reason = format!("{reason}; replace the machine, or fix it and uncordon it");
+    let finding = finding(WRONG_VALUES_RULE, &reason, None, context.now);
+    let hold = Condition::new(ConditionSource::Event, ConditionClass::Hold, finding);
+    edit(state, id, |lifecycle| merge(lifecycle, hold));
     follow_conditions(state, context, &node);
 }

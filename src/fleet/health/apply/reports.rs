@@ -66,6 +66,7 @@ pub(crate) fn record(
                 ConditionClass::Interruption => {
                     proposal.lists_notices && known.source != ConditionSource::Provider
                 }
+                ConditionClass::Hold if known.is_wrong_values() => false,
                 ConditionClass::Advisory | ConditionClass::Hold => lists_checks,
                 ConditionClass::Fault => lists_checks && known.source == ConditionSource::Check,
             };
