@@ -107,7 +107,7 @@ pub(crate) struct AgentArguments {
 enum AgentCommand {
     /// Check this machine once, without contacting the control plane; exits with 0 (OK), 1
     /// (warning), 2 (critical) or 3 (unknown)
-    Check(CheckArguments),
+    Check(Box<CheckArguments>),
     /// Reset this machine's GPUs or reboot it at once, without a drain; a program for --diagnostic
     Repair(RepairArguments),
 }
