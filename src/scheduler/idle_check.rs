@@ -1,7 +1,10 @@
 //! Detects pending work that more machines would not help. Work that stays pending despite idle
 //! nodes needs something that Navarch cannot see, such as a quota or a volume in another zone.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{
+    collections::{BTreeMap, HashMap},
+    time::Duration,
+};
 
 use navarch_proto::fleet::JobBackoff;
 
@@ -21,7 +24,7 @@ const MAX_DOUBLINGS: u32 = 5;
 pub struct IdleCheck {
     /// The time at which each idle node became idle, by node name.
     idle_since_ms: BTreeMap<String, u64>,
-    jobs: BTreeMap<String, Observation>,
+    jobs: HashMap<String, Observation>,
 }
 
 #[derive(Debug, Default)]
@@ -59,8 +62,12 @@ impl IdleCheck {
     }
 
     /// Returns the last backoff of each pending job that has had one, by job ID.
-    pub fn backoffs(&self) -> impl Iterator<Item = (&String, &JobBackoff)> {
-        self.jobs.iter().map(|(id, job)| (id, &job.backoff)).filter(|(_, one)| one.failures > 0)
+    pub fn backoffs(&self) -> BTreeMap<&String, &JobBackoff> {
+        self.jobs
+            .iter()
+            .map(|(id, job)| (id, &job.backoff))
+            .filter(|(_, one)| one.failures > 0)
+            .collect()
     }
 
     /// Returns the scheduler's pending reason for each job that stayed pending despite idle nodes,
@@ -127,7 +134,7 @@ impl IdleCheck {
     }
 
     /// Starts tracking new jobs, and stops tracking jobs that are gone or have partly started.
-    fn track(&mut self, candidates: &BTreeMap<&str, Candidate<'_>>, now_ms: u64) {
+    fn track(&mut self, candidates: &HashMap<&str, Candidate<'_>>, now_ms: u64) {
         self.jobs.retain(|id, job| {
             candidates.get(id.as_str()).is_some_and(|current| current.count >= job.count)
         });
@@ -173,8 +180,8 @@ impl Observation {
 fn candidates<'a>(
     pool: &PoolWork<'_>,
     waiting: &'a [WaitingWork],
-) -> BTreeMap<&'a str, Candidate<'a>> {
-    let mut all: BTreeMap<&str, Candidate<'_>> = BTreeMap::new();
+) -> HashMap<&'a str, Candidate<'a>> {
+    let mut all: HashMap<&str, Candidate<'_>> = HashMap::with_capacity(waiting.len());
     for unit in units(waiting) {
         let offer = unit.offer(pool);
         if unit.is_deferred(pool, &offer) {

@@ -27,7 +27,7 @@ pub(crate) struct Offer {
 /// Returns the units in the order of their first parts.
 pub(crate) fn units(waiting: &[WaitingWork]) -> Vec<Unit<'_>> {
     let mut all: Vec<Unit<'_>> = Vec::with_capacity(waiting.len());
-    let mut gangs = HashMap::new();
+    let mut gangs = HashMap::with_capacity(waiting.len());
     for work in waiting {
         let next = all.len();
         let at = work.gang.map_or(next, |_| *gangs.entry(&work.id).or_insert(next));

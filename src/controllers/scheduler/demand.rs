@@ -58,7 +58,7 @@ impl Attempts {
     ) {
         let (waiting, now_ms) = (&view.snapshot.waiting, view.at_ms);
         let obstructed = self.check.observe(work, &usage.idle, waiting, placement_time, now_ms);
-        let jobs = || self.check.backoffs().take(MAX_BACKOFFS);
+        let jobs = || self.check.backoffs().into_iter().take(MAX_BACKOFFS);
         let is_known = |(id, job): (&String, &JobBackoff)| {
             let known = self.backoffs.jobs.get(id);
             known.is_some_and(|known| known.until_ms.abs_diff(job.until_ms) < BACKOFF_STEP_MS)

@@ -28,6 +28,8 @@ const FIRST_PAUSE: Duration = Duration::from_secs(1);
 const LONGEST_PAUSE: Duration = Duration::from_secs(8);
 /// The time without a read after which a cache stops its task and frees its objects.
 const IDLE_LIMIT: Duration = Duration::from_secs(120);
+/// How long the first [`Cache::peek`] waits for the objects.
+const FIRST_PEEK: Duration = Duration::from_secs(1);
 
 /// A cached Kubernetes object and its resource version.
 pub(super) struct Entry<T> {
@@ -123,11 +125,30 @@ impl<T: DeserializeOwned + Send + Sync + 'static> Cache<T> {
         }
     }
 
-    fn start(&self) {
+    /// Returns the objects that were last seen, or `None` if they could not be listed. Only the
+    /// first call waits, so a slow resource type does not delay its reader again.
+    pub(super) async fn peek(&self) -> Option<Entries<T>> {
+        let Updater { transport, state, .. } = &*self.updater;
+        state.send_modify(|state| state.last_read = transport.clock.now());
+        if self.start() {
+            let mut receiver = state.subscribe();
+            let loaded = receiver.wait_for(|state| !matches!(state.status, Status::Loading));
+            drop(transport.clock.timeout(FIRST_PEEK, loaded).await);
+        }
+        let state = state.borrow();
+        let is_listed =
+            matches!(state.status, Status::CurrentUntil(_)) || !state.entries.is_empty();
+        is_listed.then(|| state.entries.clone())
+    }
+
+    /// Starts the task unless it is running, and returns whether it did.
+    fn start(&self) -> bool {
         let mut task = self.task.lock().unwrap_or_else(PoisonError::into_inner);
-        if task.as_ref().is_none_or(JoinHandle::is_finished) {
+        let is_stopped = task.as_ref().is_none_or(JoinHandle::is_finished);
+        if is_stopped {
             *task = Some(tokio::spawn(Arc::clone(&self.updater).run()));
         }
+        is_stopped
     }
 }
 
@@ -190,6 +211,10 @@ impl<T: DeserializeOwned + Send + Sync + 'static> Updater<T> {
             // wait until the objects have been listed again.
             let is_expired = failure.status == Some(StatusCode::GONE);
             self.set(if is_expired { Status::Loading } else { Status::Failed(failure.error) });
+            // The objects outlast a brief failure, but not a lasting one.
+            if self.source.is_optional && pause >= LONGEST_PAUSE {
+                self.state.send_modify(|state| state.entries.clear());
+            }
             clock.sleep(pause).await;
             backoff = (backoff * 2).min(LONGEST_PAUSE);
             self.set(Status::Loading);

@@ -106,7 +106,7 @@ impl Reader {
             read_optional(&self.claims),
             read_optional(&self.slices),
             read_optional(&self.classes),
-            self.read_queued(),
+            async { Ok::<_, SchedulerError>(self.read_queued().await) },
         )?;
         self.reread_written(api, &mut nodes).await?;
         confirm_cordons(api, &nodes, &mut pods, &mut confirmed).await?;
@@ -120,22 +120,22 @@ impl Reader {
         })
     }
 
-    async fn read_queued(&self) -> Result<Queued, SchedulerError> {
+    /// Drains and repairs do not need these objects, so they cannot fail or hold up a snapshot.
+    async fn read_queued(&self) -> Queued {
         let workloads = async {
-            match read_optional(&self.workloads[0]).await {
-                Ok(None) => read_optional(&self.workloads[1]).await,
+            match self.workloads[0].peek().await {
+                None => self.workloads[1].peek().await,
                 found => found,
             }
         };
-        let groups: Vec<_> = self.groups.iter().map(read_optional).collect();
-        let groups = futures::future::try_join_all(groups);
+        let groups: Vec<_> = self.groups.iter().map(Cache::peek).collect();
         let (jobs, workloads, groups) =
-            tokio::try_join!(read_optional(&self.jobs), workloads, groups)?;
-        Ok(Queued {
-            jobs: jobs.unwrap_or_default(),
-            workloads: workloads.unwrap_or_default(),
-            groups: groups.into_iter().flatten().flatten().collect(),
-        })
+            tokio::join!(self.jobs.peek(), workloads, futures::future::join_all(groups));
+        Queued {
+            jobs: jobs.iter().flat_map(objects).collect(),
+            workloads: workloads.iter().flat_map(objects).collect(),
+            groups: groups.iter().flatten().flat_map(objects).collect(),
+        }
     }
 
     /// Rereads from the API server the cached nodes that may predate one of Navarch's writes.

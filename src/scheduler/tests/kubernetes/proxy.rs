@@ -17,6 +17,8 @@ use crate::cluster::Cluster;
 pub(crate) struct Faults {
     /// Whether new requests get no response.
     pub is_frozen: bool,
+    /// New requests whose target contains this text get no response.
+    pub unanswered: Option<&'static str>,
     /// The resource types whose watches hang: they deliver no events and never close.
     pub stalled: Vec<&'static str>,
     /// The next request whose target contains this text gets a 429 response.
@@ -71,7 +73,10 @@ async fn forward(
 ) -> Response {
     let target = uri.to_string();
     proxy.requests.send_modify(|requests| requests.push(target.clone()));
-    proxy.faults.subscribe().wait_for(|faults| !faults.is_frozen).await.unwrap();
+    let responds = |faults: &Faults| {
+        !faults.is_frozen && !faults.unanswered.is_some_and(|text| target.contains(text))
+    };
+    proxy.faults.subscribe().wait_for(responds).await.unwrap();
     let throttle =
         |faults: &mut Faults| faults.throttled.take_if(|text| target.contains(*text)).is_some();
     if proxy.faults.send_if_modified(throttle) {

@@ -41,6 +41,7 @@ async fn cluster_state_cached_from_watches_stays_current_and_reads_fail_if_a_wat
     frozen_server_fails_the_snapshot(&cluster).await;
     watches_end_when_the_client_is_idle_or_dropped(&cluster).await;
     throttled_list_is_repeated(&cluster).await;
+    hanging_pod_groups_do_not_hold_up_snapshots(&cluster).await;
     role_without_watch_falls_back_to_lists(&cluster).await;
 }
 
@@ -59,11 +60,11 @@ impl Fixture {
         Self { proxy, time, scheduler }
     }
 
-    /// Returns a client that uses the bundled RBAC rules, once all five of its watches are open.
+    /// Returns a client that uses the bundled RBAC rules, once all six of its watches are open.
     async fn watching(cluster: &Cluster) -> Self {
         let fixture = Self::new(cluster, &cluster.token().await).await;
         fixture.snapshot().await;
-        fixture.wait_for_watches(5).await;
+        fixture.wait_for_watches(6).await;
         fixture
     }
 
@@ -220,7 +221,7 @@ async fn watches_end_when_the_client_is_idle_or_dropped(cluster: &Cluster) {
     fixture.wait_for_watches(0).await;
     let requests = fixture.requests_of_snapshot().await;
     assert!(requests.iter().any(|target| target.contains("deviceclasses")), "{requests:?}");
-    fixture.wait_for_watches(5).await;
+    fixture.wait_for_watches(6).await;
     let Fixture { proxy, scheduler, .. } = fixture;
     drop(scheduler);
     eventually("the watches to end", async || (proxy.open_watches() == 0).then_some(())).await;
@@ -234,6 +235,22 @@ async fn throttled_list_is_repeated(cluster: &Cluster) {
     let snapshot = client(kubeconfig, Clock::system()).unwrap().snapshot().await.unwrap();
     assert_eq!(node(&snapshot, "n2").work.len(), 1);
     assert!(proxy.faults.borrow().throttled.is_none());
+}
+
+async fn hanging_pod_groups_do_not_hold_up_snapshots(cluster: &Cluster) {
+    let fixture = Fixture::new(cluster, &cluster.token().await).await;
+    fixture.proxy.faults.send_modify(|faults| faults.unanswered = Some("podgroups"));
+    let first_wait = async {
+        fixture.wait_for_watches(6).await;
+        fixture.skip(2).await;
+    };
+    // The client's clock stands still afterward, so any further wait would never end.
+    let snapshots = async {
+        tokio::join!(fixture.snapshot(), first_wait);
+        fixture.snapshot().await
+    };
+    let snapshot = Clock::system().timeout(Duration::from_secs(60), snapshots).await;
+    assert!(snapshot.is_ok_and(|snapshot| has_node(&snapshot, "n2")));
 }
 
 async fn role_without_watch_falls_back_to_lists(cluster: &Cluster) {
