@@ -245,8 +245,9 @@ impl<'a> Plan<'a> {
                 return Some(Job { unit, is_split: false, left, options });
             }
             Fit::Unknown => {
+                let jobs = work.gang.and_then(|gang| gang.size).map_or(work.count, |_| 1);
                 for at in (0..pools.len()).filter(|at| fits[*at] == Fit::Unknown) {
-                    demands[at].unknown_fit = demands[at].unknown_fit.saturating_add(work.count);
+                    demands[at].unknown_fit = demands[at].unknown_fit.saturating_add(jobs);
                     if !pools[at].is_stalled {
                         break;
                     }
