@@ -106,7 +106,7 @@ CASES = [
     Case("gids-move", "port-gid=warn", ROCE, steps(*(steps(gid(3, ZERO, n), gid(5, IPV4, n)) for n in RAILS))),
     Case("gid-of-a-pod", "", steps(ROCE, *(gid(3, IPV4, n, "net1") for n in RAILS)), gid(3, ZERO)),
     Case("gid-of-a-vlan", "port-gid=hold", steps(ROCE, gid(3, IPV4, 1, "vlan"), write("sys/class/net/vlan/lower_eth1", "")), gid(3, ZERO)),
-    Case("gid-unreadable", "gid-tables=unreadable port-gid=unknown", ROCE, gid(3, "N/A")),
+    Case("gid-unreadable", "coverage=unknown gid-tables=unreadable port-gid=unknown", ROCE, gid(3, "N/A")),
     Case("slow-card", "pcie-speed=warn", pci(RAIL, "current_link_speed", SLOW)),
     Case("slow-slot", "", steps(pci(RAIL, "current_link_speed", SLOW), pci(RAIL, "../max_link_speed", SLOW))),
     Case("slow-card-in-guest", "pcie-speed=warn", steps(pci(RAIL, "current_link_speed", SLOW), pci(RAIL, "../max_link_speed", "Unknown"))),
@@ -128,7 +128,7 @@ CASES = [
     Case("unhealthy-summary", "nvlink-fabric=hold", gpus(*FABRIC, "summary 1 2")),
     Case("limited-capacity", "nvlink-degraded=warn", gpus(*FABRIC, "summary 1 3")),
     Case("sram", "gpu-sram=hold", gpus("sram * 0", "sram 1 1")),
-    Case("sram-needs-root", "gpu-sram=unreadable", gpus("sram * 2")),
+    Case("sram-needs-root", "coverage=unknown gpu-sram=unreadable", gpus("sram * 2")),
     Case("thermal-slowdown", "gpu-slowdown=warn", gpus("throttle 1 32")),
     *(Case(counter, f"nvlink-{check}=warn", gpus(*FABRIC, f"{counter} * 5"), gpus(*FABRIC, f"{counter} * 5", f"{counter} 1 {value}"))
       for counter, check, value in [("field163", "errors", 606), ("counter2", "errors", 606), ("field215", "recoveries", 6), ("counter1", "recoveries", 6)]),
