@@ -116,16 +116,10 @@ fn read_pcie(scan: &mut Scan<'_>, sys: &Path, message: Message<'_>) {
     };
     let is_gpu = message.name_after("nvidia ") == Some(address)
         || (has("vendor", "0x10de") && has("class", "0x03"));
-    if !is_card && !is_gpu {
-        return scan.keep(WARNING, part, message.quoted(), DAY_MS);
+    match is_card || is_gpu {
+        true => scan.keep(ERROR, part, message.quoted(), UNTIL_REBOOT),
+        false => scan.keep(WARNING, part, message.quoted(), DAY_MS),
     }
-    let (now_ms, window_ms) = (scan.now_ms, scan.rule("pcie-fatal").window_ms);
-    let tally = scan.memory.tallies.entry(format!("{address} logged fatal errors")).or_default();
-    tally.forget(now_ms, window_ms);
-    tally.add(1, now_ms);
-    let count = tally.within(window_ms, now_ms);
-    let what = format!("the fatal PCIe errors of {address} in the kernel log rose by {count}");
-    scan.limit("pcie-fatal", part, count, &what);
 }
 
 /// Sources: `nvme/host/pci.c`, `block/blk-mq.c` and `md/raid*.c`.

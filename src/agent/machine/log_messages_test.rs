@@ -42,7 +42,7 @@ kernel-log-warning(nvme0n1) warn|critical medium error, dev nvme0n1, sector 8 op
 kernel-log-warning(cpu) warn|watchdog: BUG: soft lockup - CPU#3 stuck for 23s! [python3:77]
 kernel-log-error(memory) hold|Memory failure: 0x7a: Sending SIGBUS to a:77 due to hardware memory corruption
 memory-warning() warn|Memory failure: 0x7a: recovery action for free buddy page: Recovered
-pcie-fatal(0000:18:00.0) reboot|nvidia 0000:18:00.0: AER: PCIe Bus Error: severity=Uncorrectable (Fatal), type=Inaccessible
+kernel-log-error(0000:18:00.0) hold|nvidia 0000:18:00.0: AER: PCIe Bus Error: severity=Uncorrectable (Fatal), type=Inaccessible
 kernel-log-warning(0000:02:00.0) warn|igb 0000:02:00.0: PCIe Bus Error: severity=Uncorrected (Fatal), type=Inaccessible
 kernel-log-warning(0000:02:00.0) warn|pcieport 0000:00:01.0: DPC: containment event, status:0x1f05, ERR_FATAL received from 0000:02:00.0
 |nvidia 0000:18:00.0: PCIe Bus Error: severity=Uncorrectable (Non-Fatal), type=Transaction Layer";

@@ -31,10 +31,7 @@ impl Tally {
     }
 
     pub(super) fn add(&mut self, increase: u64, at_ms: u64) {
-        match self.increases.last_mut().filter(|(last_ms, _)| *last_ms == at_ms) {
-            Some((_, sum)) => *sum = sum.saturating_add(increase),
-            None => self.increases.extend((increase > 0).then_some((at_ms, increase))),
-        }
+        self.increases.extend((increase > 0).then_some((at_ms, increase)));
     }
 
     pub(super) fn forget(&mut self, now_ms: u64, keep_ms: u64) {
