@@ -21,7 +21,7 @@ from typing import Any
 import bcrypt
 import hosts
 import yaml
-from programs import Programs, Replica, free_port, is_open, kill, wait_for
+from programs import PROGRAM, Programs, Replica, free_port, is_open, kill, wait_for
 
 from cluster import run
 
@@ -97,6 +97,8 @@ def check(programs: Programs, host: hosts.Host) -> None:
     def why() -> str:
         return replica.explain(hosts.POOL)
 
+    # If every node were silent, Navarch would suspect its own network and wait.
+    programs.start("other", [PROGRAM, "agent", "--server", replica.address, "--node-id", "other", "--fake-gpus", "8"])
     replica.scale(hosts.POOL, 1)
     wait_for("power", lambda: hgx.power(HOST) == "On", why)
     host.start(programs)

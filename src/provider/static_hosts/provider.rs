@@ -326,7 +326,10 @@ impl Provider for StaticProvider {
         }
         let count = Some(reads.len()).filter(|count| *count > 0)?;
         let warnings: Vec<_> = join_all(reads).await.into_iter().flatten().collect();
-        let shown = format!("{} of {count} BMCs are usable", count - warnings.len());
+        let shown = match count - warnings.len() {
+            0 => String::new(),
+            read => format!("{read} of {count} BMCs reported the power state"),
+        };
         Some(Ok(OrderCheck { shown, warnings }))
     }
 
