@@ -64,7 +64,7 @@ class Site:
         self.publish_stand_ins()
         subprocess.run(["strip", "-o", self.binary, PROGRAM], check=True)
         self.cli(f"tls init {self.folder}/tls --hosts {HOST},127.0.0.1")
-        os.environ.update(NAVARCH_SERVER=f"https://{HOST}:50051", NAVARCH_CA_FILE=f"{self.folder}/tls/ca.pem", XDG_CONFIG_HOME=str(self.folder))
+        os.environ.update(NAVARCH_SERVER=f"https://{HOST}:50051", NAVARCH_CA_FILE=f"{self.folder}/tls/ca.pem", XDG_CONFIG_HOME=f"{self.folder}/config")
         os.environ.update(NAVARCH_AUTH_TOKEN="a-token-of-operators", NAVARCH_AGENT_TOKEN="a-token-of-all-agents")
         (self.folder / "replica.yaml").write_text(CONFIG.format(host=HOST, port=self.cloud.server_port, mounts=MOUNTS))
         self.start_replica("--bootstrap")
@@ -108,7 +108,7 @@ class Site:
         def steps() -> list[tuple[str, str]]:
             return [(one["name"], one["state"]) for operation in self.query("operation list --all")[:1] for one in operation["steps"]]
 
-        self.wait(f"the repair {step}", lambda: steps() == [(name, "done") for name in ("drain", step, "verify")])
+        self.wait(f"the repair {step}", lambda: steps() == [(name, "succeeded") for name in ("drain", step, "verify")])
         self.wait_for_service()
 
     def wait_for_mounts(self, rule: str, points: list[str]) -> None:
