@@ -64,7 +64,7 @@ class Bmc:
         self.folder.mkdir()
         (self.folder / "lan.conf").write_text(LAN.format(port=port))
         self.ipmitool = self.folder / "ipmitool"
-        command = shlex.join(["env", f"LD_LIBRARY_PATH={LIBRARIES}", str(HOME / "bin/ipmitool")])
+        command = shlex.join(["/usr/bin/env", f"LD_LIBRARY_PATH={LIBRARIES}", str(HOME / "bin/ipmitool")])
         self.ipmitool.write_text(f'#!/bin/sh\nexec {command} -I lan -H 127.0.0.1 -p {port} -L USER -U reader -P test "$@"\n')
         self.ipmitool.chmod(0o755)
         self.start(sensors)

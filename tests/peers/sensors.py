@@ -121,7 +121,7 @@ def check_detection(tree: Tree, bmc: Bmc) -> None:
     tree.write("sys/class/ipmi/ipmi0/dev", "240:0")
     expect(check(tree, path=path_with(bmc)), 0)
     expect(check(tree), 3, covered="neither ipmitool nor")
-    expect(check(tree, "--ipmitool", "none"), 0, covered="--ipmitool is")
+    expect(check(tree, "--ipmitool", "none"), 0, covered="off: --ipmitool")
     print("ok       a BMC is detected, and is a blind spot without its driver or ipmitool")
 
 

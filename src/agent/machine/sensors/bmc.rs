@@ -58,8 +58,8 @@ pub(in crate::machine) async fn read(
 ) -> Readout {
     let is_off = BMC.checks.iter().all(|check| rule(settings, check).action == Action::Off);
     let program = match (&options.bmc, &options.sys_dir) {
-        _ if is_off => Err(Gap::Absent("its checks are off")),
-        (BmcAccess::Off, _) => Err(Gap::Absent("--ipmitool is `none`")),
+        _ if is_off => Err(Gap::Off("its checks are off")),
+        (BmcAccess::Off, _) => Err(Gap::Off("--ipmitool is none")),
         (BmcAccess::Through(program), _) => Ok(program.clone()),
         (BmcAccess::Detect, Some(sys)) => detect(sys),
         (BmcAccess::Detect, None) => return Readout::default(),

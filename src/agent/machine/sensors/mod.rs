@@ -58,6 +58,7 @@ pub(super) struct Readout {
 /// The reason why a source has no sensors, or may have more.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Gap {
+    Off(&'static str),
     Absent(&'static str),
     Unreadable(String),
 }
@@ -103,6 +104,7 @@ fn judge(scan: &mut Scan<'_>, source: Source, readout: &Readout) {
         scan.note(check, (&format!("{prefix}{name}"), &name), State::Unknown, message);
     }
     match &readout.gap {
+        Some(Gap::Off(why)) => scan.turned_off(source, why),
         Some(Gap::Absent(why)) => scan.not_present(source, why),
         Some(Gap::Unreadable(why)) => scan.unreadable(source, why),
         None if readout.sensors.is_empty() => {}
