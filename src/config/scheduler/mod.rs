@@ -98,6 +98,7 @@ mod tests {
             ("server: {scheduler: {}, notifier: {}}".to_owned(), "move its keys into `scheduler`"),
             (pool("scheduler: {}, notifier: {}"), "pools.p.notifier: cannot be combined"),
             (pool("scheduler: {}, workload: {}"), "pools.p.workload: cannot be combined"),
+            (pool("scheduler: {gang_timeout: 0s}"), "such as `30s`, or `never`"),
             (pool("scheduler: slurm"), "such as `{type: kubernetes}`"),
             (pool("scheduler: {partiton: a}"), "did you mean `partition`?"),
             (pool("scheduler: {type: slurm}"), "pools.p.scheduler.slurm: missing"),
