@@ -90,7 +90,7 @@ pub(super) async fn keep(shared: &Shared, mut registered: Registered) {
 }
 
 /// Waits until the last registration is outdated: a slow-starting or possibly upgraded driver now
-/// lists the GPUs, or the unread GPUs or the error that blocks a repair have changed.
+/// lists the GPUs, or the number of unread GPUs or the error that blocks a repair has changed.
 async fn until_outdated(shared: &Shared, registered: &Registered) {
     loop {
         shared.clock.sleep(COMPARE_EVERY.max(shared.least_local_interval)).await;

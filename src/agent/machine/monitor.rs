@@ -94,7 +94,10 @@ impl Monitor {
         spawner: Arc<dyn Spawner>,
         origin: (u64, Instant),
     ) -> Self {
-        Self { options, spawner, origin, inspector: Default::default(), latest: Mutex::default() }
+        // If there is no BMC to wait for, the first report has the whole coverage.
+        let bmc = bmc::program_of(&options).err().unwrap_or_default();
+        let latest = Mutex::new(Latest { bmc, ..Latest::default() });
+        Self { options, spawner, origin, inspector: Default::default(), latest }
     }
 
     fn latest(&self) -> MutexGuard<'_, Latest> {

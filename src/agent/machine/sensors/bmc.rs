@@ -50,21 +50,26 @@ pub(in crate::machine) fn pause(took: Duration) -> Duration {
     (took * 10).clamp(Duration::from_secs(60), Duration::from_secs(300))
 }
 
+/// Returns the program that reads the BMC, or the readout if there is none to run.
+pub(in crate::machine) fn program_of(options: &MachineOptions) -> Result<Diagnostic, Readout> {
+    match (&options.bmc, &options.sys_dir) {
+        (BmcAccess::Off, _) => Err(Gap::Off("--ipmitool is none").into()),
+        (BmcAccess::Through(program), _) => Ok(program.clone()),
+        (BmcAccess::Detect, Some(sys)) => detect(sys).map_err(Readout::from),
+        (BmcAccess::Detect, None) => Err(Readout::default()),
+    }
+}
+
 pub(in crate::machine) async fn read(
     options: &MachineOptions,
     settings: &GetMachineChecksResponse,
     clock: &Clock,
     limit: Duration,
 ) -> Readout {
-    let is_off = BMC.checks.iter().all(|check| rule(settings, check).action == Action::Off);
-    let program = match (&options.bmc, &options.sys_dir) {
-        _ if is_off => Err(Gap::Off("its checks are off")),
-        (BmcAccess::Off, _) => Err(Gap::Off("--ipmitool is none")),
-        (BmcAccess::Through(program), _) => Ok(program.clone()),
-        (BmcAccess::Detect, Some(sys)) => detect(sys),
-        (BmcAccess::Detect, None) => return Readout::default(),
-    };
-    match program {
+    if BMC.checks.iter().all(|check| rule(settings, check).action == Action::Off) {
+        return Gap::Off("its checks are off").into();
+    }
+    match program_of(options) {
         Ok(program) => match clock.timeout(limit, list(&program, clock, limit * 2)).await {
             Ok(outcome) => readout(&outcome),
             Err(_) => {
@@ -72,7 +77,7 @@ pub(in crate::machine) async fn read(
                 Gap::Unreadable(failure(&why)).into()
             }
         },
-        Err(gap) => gap.into(),
+        Err(known) => known,
     }
 }
 
