@@ -140,7 +140,7 @@ class Site:
 
 
 def default_user_data_registers_the_machine(site: Site) -> None:
-    site.wait_for_service()
+    site.wait("the registration", lambda: site.query("list"))
     assert "DataSourceNoCloud" in site.guest.run("cloud-init status --wait --long")
     assert [one["provider_ref"] for one in site.query("instance list --state running")] == [site.name]
     assert site.guest.run(f"ps -o uid= {AGENT_PID}") != "0"
@@ -149,6 +149,7 @@ def default_user_data_registers_the_machine(site: Site) -> None:
 def unit_hides_nothing_even_of_a_driver_that_loads_later(site: Site) -> None:
     site.guest.run(LOAD_DRIVER)
     site.expect_nothing_hidden()
+    site.wait_for_service()
 
 
 def xid_in_the_kernel_log_leads_to_a_reset(site: Site) -> None:
@@ -166,6 +167,7 @@ def rollout_upgrades_the_agent_to_the_binary_of_the_replica(site: Site) -> None:
     site.start_replica()
     site.cli("rollout start --pool training --action run:upgrade-agent --yes --watch")
     assert site.guest.run(f"md5sum /proc/{AGENT_PID}/exe").startswith(hashlib.md5(site.binary.read_bytes()).hexdigest())
+    assert [node["provider"] for node in site.query(f"list --label navarch.instance={site.name}")] == ["qemu"]
     site.wait_for_service()
 
 

@@ -37,6 +37,12 @@ pub(crate) async fn register_node(
     if let Some(instance_id) = call.context.principal.instance_id() {
         join_proof::apply_instance_identity(&fleet, instance_id, &mut request);
         require_storable_secret(&fleet, &request)?;
+    } else if let Some(node) = known.filter(|node| !node.is_gone())
+        && let Some(instance_id) = &node.instance_id
+        && join_proof::has_launch_credential(&fleet, &request.node_id)
+    {
+        // A restarted agent uses its node secret, and knows neither its provider nor its pool.
+        join_proof::apply_instance_identity(&fleet, instance_id.as_str(), &mut request);
     }
     let secret_accepted = accepts_secret(&call, &fleet, known, &request)?;
     let is_incomplete = omit_unstorable(&call, &fleet, &mut request);
