@@ -44,3 +44,9 @@ pub(super) fn has_losses(world: &World, pool: usize) -> bool {
     let is_recent = |at: u64| world.now < at + 2 * HOUR;
     world.machines.iter().any(|one| one.pool == pool && one.terminated_at.is_some_and(is_recent))
 }
+
+/// Counts the machines beyond those that the pool keeps for `min_nodes` and its spares.
+pub(super) fn above_minimum(world: &World, pool: usize) -> usize {
+    let setup = &world.setup.pools[pool];
+    world.members(pool).count().saturating_sub((setup.min_nodes + setup.spares) as usize)
+}

@@ -6,7 +6,7 @@ use navarch_proto::api::NodeStatus;
 use super::{
     Finding, Invariant, Oracle, REACTION,
     displays::Displays,
-    queries::{has_losses, is_stopped, may_cordon, status, target, wanted},
+    queries::{above_minimum, has_losses, is_stopped, may_cordon, status, target, wanted},
     rollouts::is_in_turn,
 };
 use crate::swarm::{
@@ -257,10 +257,13 @@ fn is_kept_idle(machine: &Machine, world: &World, fleet: &FleetState) -> Option<
     // Without `auto_replace`, the pool may keep one extra machine per announced interruption.
     let setup = &world.setup.pools[machine.pool];
     let stand_ins = || count(&|one| !setup.auto_replace && is_interrupted(one, world.now));
+    // The limit on waste covers the new machines that wait for a multi-node job. Such a job also
+    // keeps the target high in a pool that has no machine to release.
+    let awaits_gang = world.has_waiting_gang(machine.pool)
+        && (machine.jobs == 0 || above_minimum(world, machine.pool) == 0);
     let is_kept = follows_queue(world, fleet, machine.pool)
         && is_idle(machine)
-        // The limit on waste covers the new machines that wait for a multi-node job.
-        && !(world.has_waiting_gang(machine.pool) && machine.jobs == 0)
+        && !awaits_gang
         && count(&is_covered) == 0
         && count(&is_idle) > stand_ins()
         && target(fleet, machine.pool) > setup.min_nodes as usize + stand_ins();

@@ -2117,3 +2117,12 @@ events: [
   {at: 400, target: 0, fault: {kind: xid, code: 48, fixed_by: reboot}},
   {at: 405, target: 0, fault: {kind: dead-agent}},
   ]
+---
+seed: 124
+level: 3
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 1, nodes: 4, max_nodes: 7, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 4, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: true, drain_deadline: 600}], site: {boot_minutes: 5, zones: [2, 0], falls_back: false}}
+events: [
+  {at: 3743, target: 18, fault: {kind: jobs, count: 4}},
+  {at: 3772, target: 0, fault: {kind: gang, nodes: 3, lasts: 57600, returns_every: null}},
+  ]
