@@ -74,7 +74,7 @@ def bundle(group: Group, file: pathlib.Path, token: str) -> dict[str, Any]:
     found = json.loads(text)
     for data in found["replicas"].values():
         assert data["version"] and len(data["group"]["replicas"]) == 3 and data["level"]["level"] >= 3, data
-        assert {pool["name"] for pool in data["configuration"]["pools"]} == {"hooked", "booted", "ssh"}
+        assert {pool["name"] for pool in data["configuration"]["pools"]} == {"hooked", "booted", "joined", "ssh"}
         assert {node["node_id"] for node in data["nodes"]} == {"n1", "n2"}
         for section in (data["operations"], data["events"]):
             assert "run failed: exit status: 1" in str(section), section

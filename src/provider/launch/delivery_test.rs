@@ -95,8 +95,8 @@ fn size_limit_of_ec2_applies_to_the_user_data_with_its_credential() {
     let with = |bytes| plan(&delivery, AWS, &format!("t, join_script_text: {}", "x".repeat(bytes)));
     let credential = delivery.join_key.as_ref().unwrap().proof(EXAMPLE_INSTANCE);
     let room = 1 + aws::USER_DATA_LIMIT - with(1).user_data.replace(PLACEHOLDER, &credential).len();
-    // docs/agent.md promises 4 KB, and a private CA needs some of the rest.
-    assert!(room > 5_000, "{room}");
+    // docs/agent.md promises 6 KB, and a private CA needs some of the rest.
+    assert!(room > 7_500, "{room}");
     assert_eq!(counts(&with(room)), (0, 0));
     assert!(with(room + 2).faults[0].contains("shorten the join script by 2 bytes"));
 }
