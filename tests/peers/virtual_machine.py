@@ -45,10 +45,11 @@ pools:
 """
 MOUNT = """mount /dev/nvme0n1 /home
 for point in /home/shared /tmp /tmp/scratch; do mkdir -p $point && mount -t tmpfs -o size=8m tmpfs $point; done"""
-# Adds what the image of a GPU machine would have.
+# Adds what the image of a GPU machine would have. AES is slow under emulation, so curl gets another cipher.
 PREPARE = """[ ! -e /usr/bin/nvidia-smi ] || exit 0
 curl -fsS {0}/nvml -o /usr/lib/libnvidia-ml.so.1 {0}/nvidia-smi -o /usr/bin/nvidia-smi {0}/guest_driver.ko -o /root/driver.ko
 chmod 755 /usr/bin/nvidia-smi
+echo tls13-ciphers=TLS_CHACHA20_POLY1305_SHA256 >/root/.curlrc
 mkfs.xfs -q /dev/nvme0n1"""
 LOAD_DRIVER = "insmod /root/driver.ko; mknod -m 666 /dev/nvidia-uvm c $(sed -n 's/ nvidia-uvm//p' /proc/devices) 0"
 AGENT_PID = "$(systemctl show --property MainPID --value navarch-agent)"
