@@ -2,7 +2,7 @@
 
 use std::{
     io,
-    os::unix::fs::FileTypeExt as _,
+    os::unix::fs::{FileTypeExt as _, MetadataExt as _},
     path::{Path, PathBuf},
 };
 
@@ -11,6 +11,8 @@ use crate::outbox::Position;
 
 /// The maximum number of polls per read, so that a flood of log lines does not delay other checks.
 const MAX_POLLS: usize = 256;
+/// The device number of `/dev/kmsg`. Source: the kernel's `Documentation/admin-guide/devices.txt`.
+const KMSG_DEVICE: u64 = 0x01_0b;
 
 /// A kernel log reader for the machine checks, independent of the thread that watches for XIDs.
 pub(crate) struct LogTail {
@@ -51,9 +53,14 @@ impl LogTail {
 
     fn open(&self) -> io::Result<Reader> {
         // Opening a named pipe would block.
-        let kind = self.path.metadata()?.file_type();
+        let metadata = self.path.metadata()?;
+        let kind = metadata.file_type();
         if !kind.is_file() && !kind.is_char_device() {
             return Err(io::Error::other("it is neither a file nor a device; check --kmsg"));
+        }
+        // Some containers link `/dev/kmsg` to `/dev/null` or to their console.
+        if kind.is_char_device() && metadata.rdev() != KMSG_DEVICE {
+            return Err(io::Error::other("this device is not the kernel's log; check --kmsg"));
         }
         Reader::open(&self.path, &self.proc_dir, self.position.as_ref())
     }
@@ -71,5 +78,19 @@ impl LogTail {
             }
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn kernel_log_that_links_to_another_device_is_unreadable() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("kmsg");
+        std::os::unix::fs::symlink("/dev/null", &path).unwrap();
+        let error = LogTail::new(path, Path::new("/proc"), None).read(|_| ()).unwrap_err();
+        assert!(error.contains("not the kernel's log"), "{error}");
     }
 }
