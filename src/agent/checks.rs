@@ -61,7 +61,7 @@ pub(super) async fn check_gpus(
     let expected = config.expected_gpus.unwrap_or_else(|| registered.max(source.installed()));
     match fault {
         Some(_) if probe.bus().needs_no_driver() => {
-            both((HealthStatus::Healthy, "no GPU needs NVIDIA's driver".to_owned()), None)
+            both(foreign_gpus(probe.bus().foreign(), config.expected_gpus), None)
         }
         Some(fault) => {
             let down = driver_down(probe, config, &fault, expected);
@@ -111,6 +111,18 @@ pub(super) async fn check_all(shared: &Shared, settings: &Settings) -> Vec<Healt
         }
     });
     checks.collect()
+}
+
+/// Returns the check result for a machine that has `found` GPUs, none of them for NVIDIA's driver.
+/// A missing one is only a warning, because a vendor may count GPUs differently from the bus.
+fn foreign_gpus(found: usize, expected: Option<usize>) -> (HealthStatus, String) {
+    match expected {
+        Some(expected) if found < expected => (
+            HealthStatus::Degraded,
+            format!("{found} of {expected} expected GPUs found on the PCI bus"),
+        ),
+        _ => (HealthStatus::Healthy, "no GPU needs NVIDIA's driver".to_owned()),
+    }
 }
 
 fn driver_down(
@@ -250,6 +262,17 @@ mod tests {
     ) {
         assert_eq!(boot(&sample, expected).0, boot_status);
         assert_eq!(driver(&sample, "nvml", expected).0, driver_status);
+    }
+
+    #[rstest]
+    #[case(None, HealthStatus::Healthy)]
+    #[case(Some(7), HealthStatus::Healthy)]
+    #[case(Some(8), HealthStatus::Degraded)]
+    fn missing_gpu_of_another_vendor_is_a_warning(
+        #[case] expected: Option<usize>,
+        #[case] status: HealthStatus,
+    ) {
+        assert_eq!(foreign_gpus(7, expected).0, status);
     }
 
     #[rstest]

@@ -72,12 +72,14 @@ def check_agents(programs: Programs, cases: dict[str, tuple[Tree, list[str]]]) -
     replica = Replica(programs, POOLS, free_port(), more="health_check_interval: 1s")
     wait_for("the pool", lambda: replica.query("pool get p"))
     for name, (tree, expected) in cases.items():
-        code, output = check(tree, "--expected-gpus", "3")
+        count = "1" if name == "amd" else "3"
+        code, output = check(tree, "--expected-gpus", count)
         assert (code, blind(output)) == (3 if expected else 0, expected), (name, output)
-        flags = ["--node-id", name, "--pool", "p", "--expected-gpus", "3", *tree.flags()]
+        flags = ["--node-id", name, "--pool", "p", "--expected-gpus", count, *tree.flags()]
         programs.start(name, [PROGRAM, "agent", "--server", replica.address, *flags], **environment(tree))
         wait_for(f"the same coverage from the agent of {name}",
                  lambda name=name, output=output: (replica.query(f"get {name}") or {}).get("coverage") == output["coverage"])
+    assert "1 of 2 expected GPUs" in json.dumps(check(cases["amd"][0], "--expected-gpus", "2"))
 
     def problems() -> dict[str, int]:
         return {one["key"]: one["node_count"] for one in replica.query("status")["problems"] if one["kind"] == "blind-spot"}

@@ -89,7 +89,12 @@ impl BusGpus {
 
     /// Returns whether a GPU can run work without NVIDIA's driver on this host.
     pub(crate) fn has_foreign(self) -> bool {
-        self.passed_through + self.other_vendors > 0
+        self.foreign() > 0
+    }
+
+    /// Returns the number of GPUs of other vendors or for virtual machines.
+    pub(crate) fn foreign(self) -> usize {
+        self.passed_through + self.other_vendors
     }
 
     /// Returns the GPUs beyond the `listed` ones of NVML. `None` means that NVML has not answered.

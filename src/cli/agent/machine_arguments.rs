@@ -127,7 +127,9 @@ impl MachineArguments {
         AgentConfig {
             gpus,
             expected_gpus: self.expected_gpus,
-            kernel_log: self.path(self.kmsg.as_ref(), "/dev/kmsg").filter(|path| path.as_os_str() != "/dev/null"),
+            kernel_log: self
+                .path(self.kmsg.as_ref(), "/dev/kmsg")
+                .filter(|path| path.as_os_str() != "/dev/null"),
             proc_dir: self.proc_dir.clone(),
             ..AgentConfig::new(node_id)
         }
