@@ -44,3 +44,18 @@ fn bus_counts_only_gpus_that_can_run_work(
     let bus = bus(devices);
     assert_eq!((bus.nvidia, bus.unread(Some(0)).map_or(0, |one| one.count)), (for_nvml, all));
 }
+
+#[test]
+fn fuzz_pci_files_count_a_device_at_most_once() {
+    let target = navarch_fuzz::Target::text("pci-ids", &["0x", "1002", "8086", "120000", "038000"]);
+    target.cases(150).seed("0x10de\n0x030200").check(|input| {
+        let sys = tempfile::tempdir().unwrap();
+        let device = sys.path().join("bus/pci/devices/0000:10:00.0");
+        fs::create_dir_all(&device).unwrap();
+        for (name, line) in ["vendor", "class"].iter().zip(input.split(|byte| *byte == b'\n')) {
+            fs::write(device.join(name), line).unwrap();
+        }
+        let bus = BusGpus::read(sys.path());
+        assert!(bus.unread(Some(0)).is_none_or(|gpus| gpus.count == 1 && bus.is_visible));
+    });
+}
