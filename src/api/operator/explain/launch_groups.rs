@@ -1,7 +1,7 @@
 //! Reports the machines that a pool collects for a multi-node job.
 
 use navarch_fleet::{
-    LogTime, Pool, Problem, dollars, gang_timeout_ms, launch_group_cost, launch_group_deadline,
+    FleetState, LogTime, Pool, Problem, dollars, gang_timeout_ms, launch_group_cost, launch_group_deadline,
 };
 use navarch_proto::{
     api::Finding,
@@ -12,8 +12,12 @@ use super::lines::finding;
 use crate::durations::relative;
 
 /// Reports the size, the cost and the next step of each of the pool's launch groups.
-pub(super) fn findings(spec: &PoolSpec, pool: &Pool, now: LogTime) -> Vec<Finding> {
-    let active = pool.active_group().map(|group| (group, next_step(spec, group, now)));
+pub(super) fn findings(fleet: &FleetState, spec: &PoolSpec, pool: &Pool, now: LogTime) -> Vec<Finding> {
+    let step = |group| match obstacle(fleet, pool, now) {
+        Some(why) => format!("the group is kept while {why}"),
+        None => next_step(spec, group, now),
+    };
+    let active = pool.active_group().map(|group| (group, step(group)));
     let deferred = pool
         .deferred_group()
         .and_then(|group| Some((group, next_attempt(spec, group.release.as_ref()?, now))));
@@ -21,6 +25,19 @@ pub(super) fn findings(spec: &PoolSpec, pool: &Pool, now: LogTime) -> Vec<Findin
         finding("launch group", format!("{}; {}; {next}", size(group), cost(group, now)))
     };
     active.into_iter().chain(deferred).map(describe).collect()
+}
+
+/// Returns what keeps the pool's size from following its demand.
+fn obstacle(fleet: &FleetState, pool: &Pool, now: LogTime) -> Option<&'static str> {
+    if fleet.is_paused(pool.name.as_str()) {
+        Some("the pool is paused")
+    } else if pool.hold_until > Some(now) {
+        Some("the pool is scaled manually")
+    } else if pool.demand.as_ref().is_some_and(|demand| demand.nodes.is_none()) {
+        Some("the scheduler does not respond")
+    } else {
+        None
+    }
 }
 
 fn size(group: &LaunchGroup) -> String {

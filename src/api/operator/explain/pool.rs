@@ -34,7 +34,7 @@ pub(in crate::operator) fn explain(
     let mut findings =
         members(fleet, pool).unwrap_or_else(|| vec![finding("target", target(pool, now))]);
     findings.extend(pool_workload::demand(pool, now));
-    findings.extend(launch_groups::findings(spec, pool, now));
+    findings.extend(launch_groups::findings(fleet, spec, pool, now));
     findings.extend(autoscaler(pool, autoscalers));
     findings.extend(gates(fleet, spec, pool, now));
     if spec.external.is_none() {

@@ -1,5 +1,7 @@
+use std::sync::Arc;
+
 use navarch_proto::fleet::{
-    ApplyFleetSpec, BreakerScope, DecisionInputs, FailInstance, FailureKind, FleetSpec, HoldPool,
+ GroupRelease, LaunchGroup, LaunchGroups, PoolDemand,    ApplyFleetSpec, BreakerScope, DecisionInputs, FailInstance, FailureKind, FleetSpec, HoldPool,
     HoldReplacement, PausePool, PoolProvider, ProviderSpec, RecordBreaker, RequestInstance,
     ScalePool, SetPoolTarget, proposal::Kind,
 };
@@ -185,6 +187,29 @@ async fn pool_explanation_shows_why_the_removal_of_the_pool_has_not_finished() {
     let pool = "a".to_owned();
     accept(&store, Kind::PausePool(PausePool { pool, paused: true, ..Default::default() }));
     assert_eq!(summary(), format!("{left}an operator paused the pool"));
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn pool_explanation_shows_why_a_launch_group_is_not_released() {
+    let pause = PausePool { pool: "a".to_owned(), paused: true, ..Default::default() };
+    for (kind, nodes, expected) in [
+        (None, Some(0), "releasing them to try another zone"),
+        (Some(Kind::PausePool(pause)), Some(0), "kept while the pool is paused"),
+        (Some(scale(2)), Some(0), "kept while the pool is scaled manually"),
+        (None, None, "kept while the scheduler does not respond"),
+    ] {
+        let store = fleet();
+        if let Some(kind) = kind {
+            accept(&store, kind);
+        }
+        let fleet = store.view().fleet;
+        let group = LaunchGroup { release: Some(GroupRelease::default()), ..Default::default() };
+        let mut pool = Pool::clone(fleet.pool("a").unwrap());
+        pool.launch_groups = Some(Arc::new(LaunchGroups { active: Some(group), deferred: None }));
+        pool.demand = Some(Arc::new(PoolDemand { nodes, ..Default::default() }));
+        let found = launch_groups::findings(&fleet, &PoolSpec::default(), &pool, store.log_time());
+        assert!(found[0].text.ends_with(expected), "{found:?}");
+    }
 }
 
 #[test]
