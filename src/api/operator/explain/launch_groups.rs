@@ -1,7 +1,8 @@
 //! Reports the machines that a pool collects for a multi-node job.
 
 use navarch_fleet::{
-    FleetState, LogTime, Pool, Problem, dollars, gang_timeout_ms, launch_group_cost, launch_group_deadline,
+    FleetState, LogTime, Pool, Problem, dollars, gang_timeout_ms, launch_group_cost,
+    launch_group_deadline,
 };
 use navarch_proto::{
     api::Finding,
@@ -12,7 +13,12 @@ use super::lines::finding;
 use crate::durations::relative;
 
 /// Reports the size, the cost and the next step of each of the pool's launch groups.
-pub(super) fn findings(fleet: &FleetState, spec: &PoolSpec, pool: &Pool, now: LogTime) -> Vec<Finding> {
+pub(super) fn findings(
+    fleet: &FleetState,
+    spec: &PoolSpec,
+    pool: &Pool,
+    now: LogTime,
+) -> Vec<Finding> {
     let step = |group| match obstacle(fleet, pool, now) {
         Some(why) => format!("the group is kept while {why}"),
         None => next_step(spec, group, now),

@@ -1,9 +1,10 @@
 use std::sync::Arc;
 
 use navarch_proto::fleet::{
- GroupRelease, LaunchGroup, LaunchGroups, PoolDemand,    ApplyFleetSpec, BreakerScope, DecisionInputs, FailInstance, FailureKind, FleetSpec, HoldPool,
-    HoldReplacement, PausePool, PoolProvider, ProviderSpec, RecordBreaker, RequestInstance,
-    ScalePool, SetPoolTarget, proposal::Kind,
+    ApplyFleetSpec, BreakerScope, DecisionInputs, FailInstance, FailureKind, FleetSpec,
+    GroupRelease, HoldPool, HoldReplacement, LaunchGroup, LaunchGroups, PausePool, PoolDemand,
+    PoolProvider, ProviderSpec, RecordBreaker, RequestInstance, ScalePool, SetPoolTarget,
+    proposal::Kind,
 };
 use navarch_store::{
     Author, FleetStore,

@@ -75,6 +75,16 @@ impl Checks {
         self.add(topic, text.to_string(), (false, false));
     }
 
+    /// Returns the locations to test, and warns if that leaves any out.
+    fn limit_locations<'a, T>(&mut self, pool: &str, all: &'a [T]) -> &'a [T] {
+        let count = all.len();
+        if count > MAX_LOCATIONS {
+            let text = format!("launches are not tested beyond the first {MAX_LOCATIONS}");
+            self.warn("locations", format!("pool {pool} has {count} locations; {text}"));
+        }
+        all.get(..MAX_LOCATIONS).unwrap_or(all)
+    }
+
     fn note(&mut self, topic: &str, result: Result<String, ProviderError>) {
         match result {
             Ok(text) => self.pass(topic, text),
@@ -157,7 +167,7 @@ impl Checker<'_> {
         let (provider, regions) = (entry.name.clone(), regions(pool, entry, self.spec).to_vec());
         let why = match places.list(&PlacementState::default(), self.now, offered) {
             Ok(places) => {
-                for place in places.iter().take(MAX_LOCATIONS) {
+                for place in checks.limit_locations(&pool.name, &places) {
                     self.check_place(place, user_data.clone(), checks).await;
                 }
                 return;
@@ -264,5 +274,21 @@ impl Checker<'_> {
             }
             result => result,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn provider_check_warns_about_untested_locations() {
+        let mut checks = Checks::default();
+        assert_eq!(checks.limit_locations("a", &[0; 8]).len(), 8);
+        assert!(checks.0.is_empty());
+        assert_eq!(checks.limit_locations("a", &[0; 9]).len(), 8);
+        let check = &checks.0[0];
+        assert!(check.passed && check.warning, "{check:?}");
+        assert!(check.text.starts_with("pool a has 9 locations"), "{check:?}");
     }
 }
