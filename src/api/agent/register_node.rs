@@ -34,16 +34,7 @@ pub(crate) async fn register_node(
         liveness.note_duplicate(&request.node_id, now_ms);
         return Err(Status::already_exists(reason));
     }
-    if let Some(instance_id) = call.context.principal.instance_id() {
-        join_proof::apply_instance_identity(&fleet, instance_id, &mut request);
-        require_storable_secret(&fleet, &request)?;
-    } else if let Some(node) = known.filter(|node| !node.is_gone())
-        && let Some(instance_id) = &node.instance_id
-        && join_proof::has_launch_credential(&fleet, &request.node_id)
-    {
-        // A restarted agent uses its node secret, and knows neither its provider nor its pool.
-        join_proof::apply_instance_identity(&fleet, instance_id.as_str(), &mut request);
-    }
+    add_instance_identity(&call, &fleet, known, &mut request)?;
     let secret_accepted = accepts_secret(&call, &fleet, known, &request)?;
     let is_incomplete = omit_unstorable(&call, &fleet, &mut request);
     let gpu_identity_accepted = accept_gpu_identity(&fleet, &mut request.gpus);
@@ -90,6 +81,21 @@ pub(crate) async fn register_node(
         gpu_identity_accepted,
     };
     Ok(Answer { message, index: committed.index })
+}
+
+/// Completes the request of a machine that was launched with a join credential.
+fn add_instance_identity(call: &Call, fleet: &FleetState, known: Option<&Node>, request: &mut RegisterNodeRequest) -> Result<(), Status> {
+    if let Some(instance_id) = call.context.principal.instance_id() {
+        join_proof::apply_instance_identity(fleet, instance_id, request);
+        require_storable_secret(fleet, request)?;
+    } else if let Some(node) = known.filter(|node| !node.is_gone())
+        && let Some(instance_id) = &node.instance_id
+        && join_proof::has_launch_credential(fleet, &request.node_id)
+    {
+        // A restarted agent uses its node secret, and knows neither its provider nor its pool.
+        join_proof::apply_instance_identity(fleet, instance_id.as_str(), request);
+    }
+    Ok(())
 }
 
 /// Checks that an agent with a join credential gets a node secret, because the credential permits
