@@ -7,7 +7,7 @@ use navarch_proto::api::GetMachineChecksResponse;
 
 use super::{
     cards::{Card, slot},
-    files::Files,
+    files::{Files, Unread},
     memory::Memory,
     ports,
     scan::{Finding, Scan},
@@ -31,9 +31,13 @@ const TABLES: [Table; 2] = [
 ];
 
 impl Table {
-    /// Returns the metric and the interface of each default route.
-    fn default_routes(&self, scan: &mut Scan<'_>) -> BTreeSet<(u32, String)> {
-        let text = scan.files.text(&scan.proc_dir.join("net").join(self.file)).unwrap_or_default();
+    /// Returns the metric and the interface of each default route, or `None` if the table exists
+    /// but cannot be read.
+    fn default_routes(&self, scan: &mut Scan<'_>) -> Option<BTreeSet<(u32, String)>> {
+        let text = match scan.files.text(&scan.proc_dir.join("net").join(self.file)) {
+            Err(Unread::Missing) => String::new(),
+            text => text.ok()?,
+        };
         let routes = text.lines().filter_map(|line| {
             let field = |at: usize| line.split_ascii_whitespace().nth(at);
             field(self.mask).filter(|mask| mask.bytes().all(|digit| digit == b'0'))?;
@@ -44,13 +48,15 @@ impl Table {
                 name.to_owned(),
             ))
         });
-        routes.collect()
+        Some(routes.collect())
     }
 }
 
 /// Records which of the cards are auxiliary.
 pub(super) fn classify(scan: &mut Scan<'_>, sys: &Path, cards: &[Card]) {
     let tables = TABLES.map(|table| table.default_routes(scan));
+    scan.memory.has_unknown_routes = tables.contains(&None);
+    let tables = tables.map(Option::unwrap_or_default);
     let all = tables.iter().flatten().map(|route| route.1.clone()).collect();
     scan.memory.default_routes.extend(cards_below(scan.files, sys, cards, all));
     // A failing card takes its route with it, so the last answer applies while there is no route.
@@ -84,7 +90,8 @@ pub(super) fn may_be_standby(
     let expectations = [pool.and_then(|pool| pool.expect.as_ref()), settings.majority.as_ref()];
     let is_expected = ports::CHECKS.contains(&check)
         && expectations.iter().flatten().any(|one| one.ports.is_some());
-    memory.default_routes.contains(ports::address_of(&finding.id))
+    let is_routed = memory.default_routes.contains(ports::address_of(&finding.id));
+    (is_routed || (memory.has_unknown_routes && check.starts_with("port-")))
         && (check.starts_with("port-") || check.starts_with("pcie-"))
         && !is_set
         && !is_expected

@@ -42,6 +42,19 @@ async fn port_of_the_default_route_counts_toward_the_number_that_other_nodes_rep
 }
 
 #[tokio::test]
+async fn down_port_only_holds_the_node_while_the_routing_table_is_unreadable() {
+    let mut machine = Machine::new();
+    machine.write("proc/net/route/is-a-directory", "");
+    assert_eq!(machine.after(30), "");
+    machine.port("a", "state", "1: DOWN");
+    machine.after(30);
+    assert_eq!(machine.after(10 * MINUTE), "port-down(a/1) hold");
+    std::fs::remove_dir_all(machine.path("proc/net/route")).unwrap();
+    machine.after(30);
+    assert_eq!(machine.after(10 * MINUTE), "port-down(a/1) reboot");
+}
+
+#[tokio::test]
 async fn fuzz_malformed_gid_tables_and_routes_never_request_a_repair() {
     let ipv6_route = "0 00 0 00 fe80 00000400 00000001 00000000 00450003 eth1";
     let seed = [ADDRESS, "RoCE v2", "eth1", ROUTE, ipv6_route].join("\n");

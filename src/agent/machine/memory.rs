@@ -27,6 +27,8 @@ pub(super) struct Memory {
     pub(super) front_ends: BTreeSet<String>,
     /// The network cards that have had any default route since boot.
     pub(super) default_routes: BTreeSet<String>,
+    /// Whether a routing table was unreadable at the last scan, so that any card may have one.
+    pub(super) has_unknown_routes: bool,
     /// The PCI slots of the cards that manage NVSwitches.
     pub(super) switch_managers: BTreeSet<String>,
     /// The first routable GID that each RoCE port had.
