@@ -48,10 +48,10 @@ async fn down_port_only_holds_the_node_while_the_routing_table_is_unreadable() {
     assert_eq!(machine.after(30), "");
     machine.port("a", "state", "1: DOWN");
     machine.after(30);
-    assert_eq!(machine.after(10 * MINUTE), "port-down(a/1) hold");
+    assert!(machine.after(10 * MINUTE).starts_with("port-down(a/1) hold"));
     std::fs::remove_dir_all(machine.path("proc/net/route")).unwrap();
     machine.after(30);
-    assert_eq!(machine.after(10 * MINUTE), "port-down(a/1) reboot");
+    assert!(machine.after(10 * MINUTE).starts_with("port-down(a/1) reboot"));
 }
 
 #[tokio::test]

@@ -84,7 +84,12 @@ pub(crate) async fn register_node(
 }
 
 /// Completes the request of a machine that was launched with a join credential.
-fn add_instance_identity(call: &Call, fleet: &FleetState, known: Option<&Node>, request: &mut RegisterNodeRequest) -> Result<(), Status> {
+fn add_instance_identity(
+    call: &Call,
+    fleet: &FleetState,
+    known: Option<&Node>,
+    request: &mut RegisterNodeRequest,
+) -> Result<(), Status> {
     if let Some(instance_id) = call.context.principal.instance_id() {
         join_proof::apply_instance_identity(fleet, instance_id, request);
         require_storable_secret(fleet, request)?;

@@ -35,6 +35,16 @@ const SOFTWARE_CHECKS: [&str; 8] = [
     "version",
     "clock",
 ];
+/// The checks that find a hardware fault, even if they only hold the node.
+const HARDWARE_CHECKS: [&str; 7] = [
+    "fan-fault",
+    "gpu-sram",
+    "kernel-log-error",
+    "pcie-bridge-fatal",
+    "pcie-width",
+    "power-supply-fault",
+    "redundancy-lost",
+];
 const MAX_NAME_BYTES: usize = 64;
 
 /// The reason that a node is out of service now.
@@ -77,6 +87,7 @@ fn class_of(condition: &Condition, is_maintained: bool) -> IncidentClass {
         // Work on a machine makes its checks fail, for example when a cable is unplugged.
         _ if is_maintained && condition.event.is_none() => IncidentClass::Maintenance,
         _ if SOFTWARE_CHECKS.contains(&&*condition.rule) => IncidentClass::Software,
+        _ if HARDWARE_CHECKS.contains(&&*condition.rule) => IncidentClass::Hardware,
         _ if APPLICATION_XIDS.contains(&xid(condition)) => IncidentClass::Application,
         _ if condition.may_be_fault() || condition.is_wrong_values() => IncidentClass::Hardware,
         _ => IncidentClass::Software,

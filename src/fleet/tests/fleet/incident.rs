@@ -154,6 +154,16 @@ fn open_incident_gets_a_serial_number_that_is_registered_after_the_fault() {
 }
 
 #[test]
+fn hold_counts_as_a_hardware_fault_only_if_its_check_finds_broken_hardware() {
+    let mut fleet = fleet_at(HIGHEST_LEVEL);
+    observe(&mut fleet, "n1", &[Observation { only_holds: true, ..check("gpu-sram") }]);
+    observe(&mut fleet, "n2", &[Observation { only_holds: true, ..check("port-gid") }]);
+    fleet.advance(HOUR);
+    let classes: Vec<_> = incidents(&fleet).into_iter().map(|one| one.class).collect();
+    assert_eq!(classes, ["hardware", "software"]);
+}
+
+#[test]
 fn maintenance_full_disks_and_application_xids_do_not_lower_availability() {
     let mut fleet = fleet_at(HIGHEST_LEVEL);
     fleet.accept(Kind::CordonNode(log::CordonNode {
