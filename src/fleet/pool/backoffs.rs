@@ -31,6 +31,9 @@ pub(crate) fn pool_problem(pool: &Pool) -> Option<Problem> {
 /// Reports the job that has failed to start most often. Once its alert has fired, the problem also
 /// lasts through the next attempt.
 pub(crate) fn job_problem(fleet: &FleetState, pool: &Pool, now: LogTime) -> Option<Problem> {
+    if pool.backoffs.jobs.is_empty() {
+        return None;
+    }
     let name = pool.name.as_str();
     let problem = Problem::of_pool(ProblemKind::JobNotStarting, name, "");
     let is_firing = fleet.firing_since(&problem.key).is_some();
