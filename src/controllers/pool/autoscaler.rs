@@ -223,8 +223,10 @@ fn view(
 /// may exceed the pool's limits.
 fn proposal(pool: &Pool, limits: Limits, decision: Decision) -> Option<SetPoolTarget> {
     let target = limits.clamp(decision.target);
-    // A job may start on a machine that a launch group releases. The target must then rise at once.
-    let is_release = target < pool.target && pool.gang_limit().is_some();
+    // A job may start on a machine that a launch group releases. The target must then rise at once,
+    // also if the demand was computed just before the release ended, and still omits the group.
+    let omits_group = pool.active_group().is_some_and(|group| target < group.nodes);
+    let is_release = omits_group || (target < pool.target && pool.gang_limit().is_some());
     let starts_cooldown = decision.starts_cooldown() && !is_release;
     let mut reason = decision.reason;
     reason.truncate(reason.floor_char_boundary(MAX_REASON_BYTES));
