@@ -79,6 +79,7 @@ fn main() -> Result<(), Box<dyn Error>> {
         .type_attribute(".navarch.OperationInfo", "#[derive(Eq, Hash)]")
         .message_attribute(".navarch.fleet.v1.AdvanceOperation", "#[derive(Eq, Hash)]")
         .type_attribute(".navarch.fleet.v1.TerminateInstance", "#[derive(Eq, Hash)]")
+        .type_attribute(".navarch.fleet.v1.PoolDemand", "#[derive(Eq, Hash)]")
         .type_attribute(".navarch.fleet.v1.PoolProvider", "#[derive(Eq, Hash)]")
         .type_attribute(".navarch.fleet.v1.ProviderSpec", "#[derive(Eq, Hash)]")
         .type_attribute(".navarch.fleet.v1.NodeShape", "#[derive(Eq)]")

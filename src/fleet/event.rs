@@ -223,8 +223,6 @@ event_kinds! {
     RolloutFinished = "rollout-finished";
     /// A pool's scheduler needs more nodes than before, or fewer while a launch group is released.
     PoolDemandReported = "pool-demand-reported";
-    /// A pool released the machines of a multi-node job that lacked others, or ended that release.
-    LaunchGroupChanged = "launch-group-changed";
     /// A node's scheduler cannot use the node, or the reason for that has changed.
     NodeNotReady = "node-not-ready";
     /// A node became ready for jobs in its workload scheduler.
@@ -251,6 +249,8 @@ event_kinds! {
     FleetResumed = "fleet-resumed";
     /// The selectors of external pools changed a node's pool, or left it in doubt.
     NodeSelected = "node-selected";
+    /// A pool released the machines of a multi-node job that lacked others, or ended that release.
+    LaunchGroupChanged = "launch-group-changed";
 }
 
 /// The object of a fleet event. Its string form is the `subject` field on the wire.
