@@ -22,7 +22,7 @@ from programs import wait_for
 from scheduler_fleet import Group, Machines, Testbed, testbed
 
 TIMEOUT = 20
-SCENARIOS = ("two-zones", "two-zones-kills", "one-zone", "one-zone-kills")
+SCENARIOS = ("two-zones", "two-zones-kills", "one-zone", "one-zone-kills", "late-agent")
 
 
 def seconds(entry: dict[str, Any]) -> float:
@@ -115,6 +115,20 @@ def one_zone(bed: Testbed) -> None:
     assert not test.group.findings("launch group")
 
 
+def late_agent(bed: Testbed) -> None:
+    """A released machine finishes booting while it shuts down. It must not become a standalone node, which would stay in Slurm."""
+    test = Scenario(bed, ["a", "b"], {})
+    test.machines.booting = False
+    test.submit("train")
+    test.wait("the release", lambda: test.group.run("events", "--since", "0").count("instance-terminated") >= 3)
+    machine = test.group.ledger("terminated")[0]["instance_id"]
+    test.machines.start_agent(machine)
+    log = next(bed.programs.folder.glob(f"{machine}-*.log"))
+    answer = wait_for("the registration's result", lambda: re.search("registered node|has just been terminated", log.read_text()))
+    assert answer.group() == "has just been terminated", answer.string
+    assert machine not in test.group.run("list")
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("names", nargs="*", metavar="SCENARIO", help=f"{', '.join(SCENARIOS)}; default: all")
@@ -124,7 +138,7 @@ def main() -> None:
         parser.error(f"unknown scenario {', '.join(unknown)}; choose from {', '.join(SCENARIOS)}")
     if arguments.play:
         with testbed(arguments.play) as bed:
-            (two_zones if bed.name.startswith("two") else one_zone)(bed)
+            {"two-zones": two_zones, "one-zone": one_zone, "late-agent": late_agent}[bed.name.removesuffix("-kills")](bed)
     elif reason := scheduler_slurm.missing():
         print(f"SKIPPED: slurm: {reason}")
     else:

@@ -21,6 +21,7 @@ mod register_node;
 mod renew_node;
 mod report_evidence;
 mod report_health;
+mod terminated_machine;
 mod unchanged_reports;
 
 pub(super) use self::{

@@ -9,7 +9,7 @@ use navarch_store::liveness::{LastHeartbeat, interval_hint_ms, timeout_ms};
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt as _};
 
-use super::{duplicate_node, gpu_driver, machine_checks};
+use super::{duplicate_node, gpu_driver, machine_checks, terminated_machine};
 use crate::{
     auth::{
         join_proof,
@@ -25,16 +25,13 @@ pub(crate) async fn register_node(
     mut request: RegisterNodeRequest,
 ) -> Result<Answer<RegisterNodeResponse>, Status> {
     require_node_id(&request.node_id)?;
-    let (fleet, liveness) = (call.api.store.view().fleet, &call.api.liveness);
-    let now_ms = call.api.store.log_time_ms();
+    let fleet = call.api.store.view().fleet;
     let known: Option<&Node> = fleet.node(&request.node_id).map(|node| &**node);
-    if let Some(node) = known
-        && let Some(reason) = duplicate_node::refusal(&fleet, liveness, node, &request, now_ms)
-    {
-        liveness.note_duplicate(&request.node_id, now_ms);
-        return Err(Status::already_exists(reason));
-    }
+    require_unique(&call, &fleet, known, &request)?;
     add_instance_identity(&call, &fleet, known, &mut request)?;
+    if let Some(why) = terminated_machine::refusal(&fleet, &request, call.api.store.log_time_ms()) {
+        return Err(Status::failed_precondition(why));
+    }
     let secret_accepted = accepts_secret(&call, &fleet, known, &request)?;
     let is_incomplete = omit_unstorable(&call, &fleet, &mut request);
     let gpu_identity_accepted = accept_gpu_identity(&fleet, &mut request.gpus);
@@ -81,6 +78,23 @@ pub(crate) async fn register_node(
         gpu_identity_accepted,
     };
     Ok(Answer { message, index: committed.index })
+}
+
+/// Fails if another machine holds the node ID.
+fn require_unique(
+    call: &Call,
+    fleet: &FleetState,
+    known: Option<&Node>,
+    request: &RegisterNodeRequest,
+) -> Result<(), Status> {
+    let (liveness, now_ms) = (&call.api.liveness, call.api.store.log_time_ms());
+    if let Some(node) = known
+        && let Some(reason) = duplicate_node::refusal(fleet, liveness, node, request, now_ms)
+    {
+        liveness.note_duplicate(&request.node_id, now_ms);
+        return Err(Status::already_exists(reason));
+    }
+    Ok(())
 }
 
 /// Completes the request of a machine that was launched with a join credential.
