@@ -29,6 +29,8 @@ const POLL: Duration = Duration::from_secs(30);
 const NOT_READY_MS: u64 = 60_000;
 /// How long a reboot may explain the loss of a node: 30 minutes.
 const REBOOT_MS: u64 = 1_800_000;
+/// How long a step may be retried before that is a problem: 10 minutes.
+const RETRY_MS: u64 = 600_000;
 /// How long an owner may take to replace a machine before that is a problem: one hour.
 const OWNER_MS: u64 = 3_600_000;
 /// How long an agent may outlive its node's removal from the scheduler: 10 minutes.
@@ -38,7 +40,8 @@ pub(super) fn problems(fleet: &FleetState, now: LogTime) -> Vec<Problem> {
     let (mut all, mut gate) = (Vec::new(), fleet.gate(now));
     for (node, operation) in fleet.operations() {
         let problem = blocked(node, operation).or_else(|| stopped(&mut gate, node, operation));
-        all.extend(problem.or_else(|| without_agent(node, operation, now)));
+        let problem = problem.or_else(|| without_agent(node, operation, now));
+        all.extend(problem.or_else(|| retrying(node, operation, now)));
         match operation.hand_over {
             Some(_) => all.extend(with_owner(node, operation, now)),
             None => all.extend(protection_ending(fleet, node, now)),
@@ -66,6 +69,17 @@ fn blocked(node: &Node, operation: &Operation) -> Option<Problem> {
     let text = format!("operation {id} on node {} is blocked at step {step}: {message}", node.id);
     let problem = Problem::of_node(ProblemKind::OperationBlocked, node, text);
     Some(problem.with_next(format!("navarch operation get {id}")).since(step_since(operation)))
+}
+
+/// Reports a step whose attempts fail slowly, such as by the expiry of a command. The operation is
+/// blocked only after five of them, which can take hours.
+fn retrying(node: &Node, operation: &Operation, now: LogTime) -> Option<Problem> {
+    let since = step_since(operation);
+    let step = operation.step().filter(|_| operation.attempts > 0 && since.plus_ms(RETRY_MS) <= now)?;
+    let (id, message) = (operation.id, &operation.message);
+    let text = format!("operation {id} on node {} retries step {step}, which could not run: {message}", node.id);
+    let problem = Problem::of_node(ProblemKind::OperationBlocked, node, text).since(since);
+    Some(problem.with_next(format!("navarch operation get {id}")).alert_after(SHORT))
 }
 
 /// Reports a machine whose owner is a person, is slow, or has returned it with its fault.
