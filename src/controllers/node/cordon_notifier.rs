@@ -50,6 +50,8 @@ pub(crate) struct CordonNotifier {
 struct Announcement {
     event_index: u64,
     kind: AnnouncementKind,
+    /// The node's pool at the time of the event.
+    pool: String,
     notice: Notice,
 }
 
@@ -92,7 +94,16 @@ impl CordonNotifier {
             let Some(node_id) = node_of(event).filter(|_| supersedes_pending(&event.kind)) else {
                 continue;
             };
-            if Workloads::of(fleet, pool_of(fleet, node_id)) != Workloads::Notified {
+            // The machine of a forgotten node can return, so its uncordon is still delivered.
+            if event.kind == EventKind::NodeForgotten.as_str()
+                && self
+                    .waiting
+                    .get(node_id)
+                    .is_some_and(|one| one.kind == AnnouncementKind::Uncordon)
+            {
+                continue;
+            }
+            if Workloads::of(fleet, pool_of(fleet, node_id, &event.pool)) != Workloads::Notified {
                 self.waiting.remove(node_id);
                 continue;
             }
@@ -113,7 +124,8 @@ impl CordonNotifier {
         let due: Vec<_> = due.take(room).map(|(_, one)| Arc::clone(one)).collect();
         for announcement in due {
             let lane = announcement.notice.node_id.clone();
-            let notifier = self.notifiers.notifier(fleet, pool_of(fleet, &lane));
+            let notifier =
+                self.notifiers.notifier(fleet, pool_of(fleet, &lane, &announcement.pool));
             let leader = leader.clone();
             self.calls.begin(lane, async move {
                 let result = send(&leader, notifier, &announcement).await;
@@ -158,8 +170,12 @@ impl CordonNotifier {
     }
 }
 
-fn pool_of<'a>(fleet: &'a FleetState, node_id: &str) -> Option<&'a PoolName> {
-    fleet.node(node_id)?.pool.as_ref()
+/// Returns a node's pool, or the pool named `former` if its record is gone.
+fn pool_of<'a>(fleet: &'a FleetState, node_id: &str, former: &str) -> Option<&'a PoolName> {
+    match fleet.node(node_id) {
+        Some(node) => node.pool.as_ref(),
+        None => fleet.pool(former).map(|pool| &pool.name),
+    }
 }
 
 /// Returns whether an event of this kind makes a node's pending notification obsolete.
@@ -193,7 +209,7 @@ fn announcement(event: &FleetEvent, node_id: &str) -> Option<Announcement> {
     };
     let notice =
         Notice { node_id: node_id.to_owned(), reason: event.reason.clone(), at_ms: time_ms(event) };
-    Some(Announcement { event_index: event.index, kind, notice })
+    Some(Announcement { event_index: event.index, kind, pool: event.pool.clone(), notice })
 }
 
 async fn send(

@@ -75,9 +75,13 @@ fn blocked(node: &Node, operation: &Operation) -> Option<Problem> {
 /// blocked only after five of them, which can take hours.
 fn retrying(node: &Node, operation: &Operation, now: LogTime) -> Option<Problem> {
     let since = step_since(operation);
-    let step = operation.step().filter(|_| operation.attempts > 0 && since.plus_ms(RETRY_MS) <= now)?;
+    let step =
+        operation.step().filter(|_| operation.attempts > 0 && since.plus_ms(RETRY_MS) <= now)?;
     let (id, message) = (operation.id, &operation.message);
-    let text = format!("operation {id} on node {} retries step {step}, which could not run: {message}", node.id);
+    let text = format!(
+        "operation {id} on node {} retries step {step}, which could not run: {message}",
+        node.id
+    );
     let problem = Problem::of_node(ProblemKind::OperationBlocked, node, text).since(since);
     Some(problem.with_next(format!("navarch operation get {id}")).alert_after(SHORT))
 }

@@ -76,7 +76,7 @@ fn drop_lost_nodes(state: &mut FleetState, context: &mut Context<'_>, limit: usi
     let due: Vec<NodeId> =
         state.nodes.inactive().filter(is_over).take(limit).map(|node| node.id.clone()).collect();
     for id in &due {
-        forget_node::remove(
+        forget_node::release_and_remove(
             state,
             context,
             id.as_str(),

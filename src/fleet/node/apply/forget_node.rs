@@ -1,10 +1,11 @@
 use navarch_proto::fleet::{Accepted, ForgetNode, RemoveNodes};
 
 use crate::{
+    compat::feature::Feature,
     event::{Context, Event, EventKind, Subject},
     incident::apply::follow,
     limits::MAX_REFRESHED,
-    node::model::status_word,
+    node::{model::status_word, scheduling_state::SchedulingState},
     operation::apply::hand_overs,
     outcome::Refusal,
     proposal::shared,
@@ -31,7 +32,7 @@ pub(crate) fn apply(
         let reason = format!("{} forgot the node", context.actor);
         hand_overs::end_with_removal(state, context, &node, &reason);
     }
-    remove(state, context, node.id.as_str(), "forgotten");
+    release_and_remove(state, context, node.id.as_str(), "forgotten");
     Ok(Accepted::default())
 }
 
@@ -59,6 +60,28 @@ pub(crate) fn remove_all(
         }
     }
     Ok(Accepted::default())
+}
+
+/// Removes the record of a machine that may register again, as a new and active node. A cordon that
+/// would have ended by itself is lifted first, because nothing remembers it afterwards.
+pub(crate) fn release_and_remove(
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+    id: &str,
+    reason: &str,
+) {
+    if let Some(node) = state.nodes.get(id)
+        && state.supports(Feature::LastingHolds)
+        && matches!(node.administrative, SchedulingState::Cordoned | SchedulingState::Draining(_))
+        && !node.must_stay_out()
+    {
+        let event = Event::new(EventKind::NodeUncordoned, Subject::Node(id))
+            .of_pool(node.pool.as_ref())
+            .reason(reason)
+            .change("administrative", node.administrative, SchedulingState::Active);
+        context.emit(event);
+    }
+    remove(state, context, id, reason);
 }
 
 /// Removes a node's record, history and commands, and emits an event.
