@@ -95,7 +95,7 @@ class Fleet:
         return {pool["name"]: pool["running"] for pool in self.run("pool", "list")}
 
 
-def register_unmanaged(node: str) -> None:
+def register_unmanaged(node: str, pool: str) -> None:
     gpus = [{"index": index, "uuid": f"GPU-{node}-{index}", "name": "H100"} for index in range(8)]
     request = {
         "nodeId": node,
@@ -104,7 +104,7 @@ def register_unmanaged(node: str) -> None:
         "zone": "left",
         "instanceType": "h100-8x",
         "gpus": gpus,
-        "metadata": {"hostname": node, "labels": {"pool": "own"}},
+        "metadata": {"hostname": node, "labels": {"pool": pool}},
     }
     call(PORT, "ControlPlaneService/RegisterNode", request)
 
@@ -121,10 +121,12 @@ def create_tokens(fleet: Fleet) -> None:
 
 def populate(fleet: Fleet) -> None:
     """Drives the fleet until it has every kind of record."""
-    fleet.wait("pools at minimum, plus a spare", lambda: fleet.sizes() == {"training": 3, "batch": 1, "nightly": 0})
+    fleet.wait("pools at minimum, plus a spare", lambda: fleet.sizes() == {"training": 3, "batch": 1, "nightly": 0, "racks": 0})
     create_tokens(fleet)
     for node in UNMANAGED:
-        register_unmanaged(node)
+        register_unmanaged(node, "own")
+    register_unmanaged("rack-0", "racks")
+    report("rack-0", XID, xid_code="79")
     fleet.run("cordon", UNMANAGED[1], "--reason", "fan noise")
     fleet.run("drain", UNMANAGED[2], "--reason", "kernel")
     fleet.run("command", "send", UNMANAGED[0], "run-diagnostic", "name=dcgm")
@@ -142,6 +144,11 @@ def populate(fleet: Fleet) -> None:
     unhealthy = next(node["node_id"] for node in fleet.run("list") if node["pool"] == "batch")
     report(unhealthy, XID, xid_code="79")
     fleet.wait("a machine is replaced", lambda: fleet.events("node-terminated") == 1)
+
+    incident = call(PORT, LISTS["incidents"][0], {"subject": unhealthy})["incidents"][0]["id"]
+    fleet.run("incident", "annotate", incident, "--ticket", "RMA-1", "--note", "sent to the vendor")
+    fleet.run("pause", "--for", "1h", "--reason", "network")
+    fleet.run("resume")
 
     exhaust_capacity()
     fleet.run("pool", "scale", "training", "--nodes", "3", "--hold", "24h")

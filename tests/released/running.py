@@ -33,6 +33,7 @@ LISTS = {
     "operations": ("OperatorService/ListOperations", ["id"]),
     "rollouts": ("OperatorService/ListRollouts", ["id"]),
     "revisions": ("OperatorService/ListConfigRevisions", ["revision"]),
+    "incidents": ("OperatorService/ListIncidents", ["id"]),
 }
 
 DIRECT = urllib.request.build_opener(urllib.request.ProxyHandler({}))
