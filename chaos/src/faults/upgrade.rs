@@ -6,7 +6,7 @@ use std::{
 
 use async_trait::async_trait;
 use navarch_client::{
-    CallError, CallOptions,
+    CallError, CallOptions, Client,
     rpc::{ApplyFleet, ChangeLevel, GetLevel, ListPools, PausePool},
 };
 use navarch_proto::api;
@@ -22,7 +22,7 @@ const PAUSE_MS: u64 = 500;
 
 /// Performs a rolling upgrade or downgrade, and compares replica states while the builds are mixed.
 pub(super) struct Upgrade {
-    /// Whether to roll back to the build that the group started with.
+    /// Whether to roll back to the previous build.
     back: bool,
 }
 
@@ -32,7 +32,11 @@ impl Upgrade {
     }
 
     fn program(&self, cluster: &TestCluster) -> Option<PathBuf> {
-        if self.back { Some(cluster.program.clone()) } else { cluster.other_program.clone() }
+        if self.back {
+            Some(cluster.program.clone())
+        } else {
+            cluster.other_programs.first().cloned()
+        }
     }
 }
 
@@ -82,7 +86,7 @@ async fn restart_from(
 
 /// Checks that a new feature is rejected, with the replica's name in the error, while one replica
 /// runs the older release. Then upgrades that replica, raises the feature level and uses the
-/// feature.
+/// feature. Later upgrades go to the next build.
 pub(super) struct RaiseLevel;
 
 #[async_trait(?Send)]
@@ -92,53 +96,43 @@ impl Fault for RaiseLevel {
     }
 
     async fn inject(&mut self, cluster: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
-        let Some(newer) = cluster.other_program.clone() else {
+        let Some(newer) = cluster.other_programs.first().cloned() else {
             let why = "no build to upgrade to; use `navarch-chaos upgrade` with two builds";
             return Ok(InjectOutcome::Skipped(why.to_owned()));
         };
         let (last, older) = (cluster.group.len() - 1, cluster.program.clone());
         restart_from(cluster, last, &older).await?;
-        let client = cluster.group.client_of(0);
-        let options = CallOptions::within(LIMIT);
-        let level = client.call::<GetLevel>(api::GetLevelRequest::default(), &options).await;
-        let level = level.map_err(ChaosError::call("read the feature level"))?.message.level;
-        let request = api::ChangeLevelRequest {
-            change: api::LevelChange::Raise.into(),
-            ..api::ChangeLevelRequest::default()
-        };
-        let refused = match level {
-            0 => pause(cluster).await,
-            1 => set_boot_timeout(cluster).await?,
-            // Level 3 changes rules, and adds no request that needs it.
-            _ => client.call::<ChangeLevel>(request.clone(), &options).await.map(drop),
-        };
-        let name = cluster.group.name(last).to_owned();
-        let names_replica = match &refused {
-            Err(CallError::Refused { message, .. }) => message.contains(&format!("replica {name}")),
-            _ => false,
-        };
-        if !names_replica {
-            let what = format!(
-                "expected a newer feature to be rejected because {name} supports only level \
-                 {level}, but got {refused:?}"
-            );
-            cluster.violations.push(what);
+        let (client, options) = (cluster.group.client_of(0), CallOptions::within(LIMIT));
+        let answer = client.call::<GetLevel>(api::GetLevelRequest::default(), &options).await;
+        let api::GetLevelResponse { level, replicas, .. } =
+            answer.map_err(ChaosError::call("read the feature level"))?.message;
+        let highest = replicas.iter().map(|one| one.highest_level).max().unwrap_or(level);
+        if level < highest {
+            expect_refusal(cluster, level, last).await?;
         }
         restart_from(cluster, last, &newer).await?;
-        // Each `ChangeLevel` call raises the feature level by one.
-        for _ in level..navarch_fleet::HIGHEST_LEVEL {
-            let raised =
-                cluster.group.client()?.call::<ChangeLevel>(request.clone(), &options).await;
-            raised.map_err(ChaosError::call("raise the feature level"))?;
+        for _ in level..highest {
+            raise(&cluster.group.client()?)
+                .await
+                .map_err(ChaosError::call("raise the feature level"))?;
         }
-        pause(cluster).await.map_err(ChaosError::call("pause a pool temporarily"))?;
-        set_boot_timeout(cluster).await?.map_err(ChaosError::call("set the boot timeout"))?;
+        cluster.program = cluster.other_programs.remove(0);
+        // Without a cloud, the pools are the registers of the write workload, and must not change.
+        if cluster.has_cloud {
+            pause(cluster).await.map_err(ChaosError::call("pause a pool temporarily"))?;
+        }
+        if cluster.has_cloud && highest >= 2 {
+            set_boot_timeout(cluster).await?.map_err(ChaosError::call("set the boot timeout"))?;
+        }
         let all: Vec<_> = cluster.indices().collect();
         Ok(InjectOutcome::Injected(cluster.names(&all)))
     }
 
     /// Checks that the pools that `inject` paused for a limited time have resumed automatically.
     async fn heal(&mut self, cluster: &mut TestCluster) -> Result<EffectCheck, ChaosError> {
+        if !cluster.has_cloud {
+            return Ok(EffectCheck::Yes);
+        }
         let client = cluster.group.client()?;
         let resumed = crate::until(&cluster.host, "expiry of the pool pause", LIMIT, || async {
             let request = api::ListPoolsRequest {};
@@ -151,6 +145,36 @@ impl Fault for RaiseLevel {
             "the pool's temporary pause expiring automatically",
         ))
     }
+}
+
+/// Checks that the replica `older` keeps the group at `level`, and that the error names it.
+async fn expect_refusal(
+    cluster: &mut TestCluster,
+    level: u32,
+    older: usize,
+) -> Result<(), ChaosError> {
+    let refused = match level {
+        0 if cluster.has_cloud => pause(cluster).await,
+        1 if cluster.has_cloud => set_boot_timeout(cluster).await?,
+        _ => raise(&cluster.group.client_of(0)).await,
+    };
+    let name = format!("replica {}", cluster.group.name(older));
+    if !matches!(&refused, Err(CallError::Refused { message, .. }) if message.contains(&name)) {
+        cluster.violations.push(format!(
+            "expected a newer feature to be rejected because {name} supports only level {level}, \
+             but got {refused:?}"
+        ));
+    }
+    Ok(())
+}
+
+/// Raises the feature level by one.
+async fn raise(client: &Client) -> Result<(), CallError> {
+    let request = api::ChangeLevelRequest {
+        change: api::LevelChange::Raise.into(),
+        ..api::ChangeLevelRequest::default()
+    };
+    client.call::<ChangeLevel>(request, &CallOptions::within(LIMIT)).await.map(drop)
 }
 
 /// Pauses every pool for a limited time, which requires feature level 1. The requests go to the

@@ -63,7 +63,7 @@ impl Fault for WorkInProgress {
     }
 
     async fn inject(&mut self, cluster: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
-        if cluster.other_program.is_none() || !cluster.has_cloud {
+        if cluster.other_programs.is_empty() || !cluster.has_cloud {
             let why = "no fleet is being upgraded; use `navarch-chaos upgrade` with two builds";
             return Ok(InjectOutcome::Skipped(why.to_owned()));
         }

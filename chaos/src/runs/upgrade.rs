@@ -23,6 +23,9 @@ pub struct UpgradeOptions {
     /// The binary of the release to upgrade from
     #[arg(long, value_name = "FILE", value_parser = named_program)]
     pub from: PathBuf,
+    /// The binary of a release to upgrade to on the way; repeat it for several, oldest first
+    #[arg(long, value_name = "FILE", value_parser = named_program)]
+    pub through: Vec<PathBuf>,
     /// Directory to write a run record to, for `navarch-chaos report`
     #[arg(long, value_name = "DIR")]
     pub record: Option<PathBuf>,
@@ -43,10 +46,11 @@ pub async fn upgrade(
     let machines = machines
         .map_err(|problem| ChaosError::Scenario { file: "upgrade.yaml".to_owned(), problem })?;
     let build = Build::of(&group.program).await;
-    let newer = group.program.clone();
+    let machines = repeated(&machines, options.through.len());
+    let other_programs = options.through.iter().chain([&group.program]).cloned().collect();
     let context = SuiteContext {
         group: GroupOptions { program: options.from.clone(), ..group },
-        other_program: Some(newer),
+        other_programs,
         shim: Err("this run does not inject disk or clock faults".to_owned()),
     };
     let mut report = SuiteReport::default();
@@ -54,7 +58,9 @@ pub async fn upgrade(
         let outcome = perform(host, &context, &scenario, scenario.seed).await?;
         report.violations.extend(problems(&outcome));
         if let Some(directory) = &options.record {
-            let command = format!("navarch-chaos upgrade --from {}", options.from.display());
+            let builds = [&options.from].into_iter().chain(&options.through);
+            let builds: Vec<_> = builds.map(|one| one.display().to_string()).collect();
+            let command = format!("navarch-chaos upgrade --from {}", builds.join(" --through "));
             outcome.record(command, &build).save(directory)?;
         }
         report.performances.push(outcome);
@@ -62,17 +68,31 @@ pub async fn upgrade(
     Ok(report)
 }
 
+/// Returns a scenario with `more` further upgrades. The work in progress lasts through all of them.
+fn repeated(once: &Scenario, more: usize) -> Scenario {
+    let mut all = once.clone();
+    for _ in 0..more {
+        for (index, step) in once.steps.iter().enumerate() {
+            if step.fault == WorkInProgress::NAME {
+                all.steps[index].lasts += once.length;
+            } else {
+                let mut step = step.clone();
+                step.at += all.length;
+                all.steps.push(step);
+            }
+        }
+        all.length += once.length;
+    }
+    all
+}
+
 /// Returns a copy of the upgrade scenario `machines` that runs client writes instead of launching
-/// instances. The `raise-level` step is omitted, because it would resume pools that the write
-/// workload needs to stay paused. The `work-in-progress` step is omitted, because there are no
-/// nodes to repair.
+/// instances. The `work-in-progress` step is omitted, because there are no nodes to repair.
 fn clients(machines: &Scenario) -> Scenario {
     let mut scenario = machines.clone();
     scenario.name = "upgrade-under-writes".to_owned();
     (scenario.machines, scenario.load) = (None, Some(LOAD));
-    scenario
-        .steps
-        .retain(|step| !["raise-level", WorkInProgress::NAME].contains(&step.fault.as_str()));
+    scenario.steps.retain(|step| step.fault != WorkInProgress::NAME);
     scenario
 }
 

@@ -20,8 +20,8 @@ pub(super) const POOL: &str = "crew";
 pub struct SuiteContext {
     /// The base options for each scenario's group.
     pub group: GroupOptions,
-    /// A second build of the binary, for mixed-version groups.
-    pub other_program: Option<PathBuf>,
+    /// Other builds for mixed-version groups, in the order in which a group upgrades to them.
+    pub other_programs: Vec<PathBuf>,
     /// The preloaded library that injects disk and clock faults, or the reason why it is
     /// unavailable.
     pub shim: Result<Shim, String>,
@@ -42,7 +42,7 @@ pub(super) async fn set(
     let registers = scenario.load.as_ref().map_or(0, |load| load.registers);
     let quiet = RegisterFleet::new(FleetFile::quiet(), registers);
     let mut fleet = match &scenario.machines {
-        Some(machines) => fleet_file(machines, means.other_program.is_none()),
+        Some(machines) => fleet_file(machines, means.other_programs.is_empty()),
         None => quiet.file(),
     };
     let cloud = ["--boot-delay", "200ms", "--shutdown-delay", "200ms"].map(str::to_owned);
@@ -65,7 +65,7 @@ pub(super) async fn set(
         host: host.clone(),
         group,
         rng: SharedRng::seeded(seed),
-        other_program: means.other_program.clone(),
+        other_programs: means.other_programs.clone(),
         program,
         crash_points: has_cloud.then_some(crash_points),
         has_cloud,
