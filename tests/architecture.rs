@@ -55,6 +55,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
         "controllers",
         &[
             "config",
+            "health",
             "notify",
             "provider",
             "agent-protocol",

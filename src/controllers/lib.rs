@@ -206,6 +206,7 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
             alert::alerts::Alerts::default()
                 .with_source(Box::new(scheduler::problems::SchedulerProblems(schedulers.clone())))
                 .with_source(Box::new(dropped_notices))
+                .with_source(Box::<navarch_health::HealthEvaluator>::default())
                 .with_source(Box::new(operation::waits::Waits(schedulers.clone())))
                 .with_source(Box::new(scheduler::neighbors::CompetingRepairs(schedulers.clone())))
                 .with_source(Box::new(schedulers))

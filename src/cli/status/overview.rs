@@ -104,13 +104,6 @@ impl Overview {
         if let Some(status) = &fleet.backup {
             pairs.push(("Backup", backup::line(status, now_ms)));
         }
-        // A policy that only the responding replica cannot load is not in the list of problems.
-        let is_listed =
-            |one: &api::ProblemInfo| one.kind == navarch_fleet::ProblemKind::HealthRule.name();
-        if !fleet.failing_rules.is_empty() && !fleet.problems.iter().any(is_listed) {
-            let cell = Cell::styled(fleet.failing_rules.join("; "), CellStyle::Bad);
-            pairs.push(("Failing rules", cell));
-        }
         if let Some(pause) = &fleet.pause {
             pairs.insert(0, crate::pause::line(pause, now_ms));
         }

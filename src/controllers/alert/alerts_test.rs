@@ -135,3 +135,20 @@ async fn lasting_overload_fires_an_alert_that_survives_a_leader_change() {
     world.reconcile(&mut controller);
     assert_eq!(keys(&world), Vec::<String>::new());
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn health_policy_that_the_leader_cannot_load_is_a_problem_until_it_is_replaced() {
+    let world = TestFleet::new(vec![pool("a", 0, 5)]);
+    let source = Box::<navarch_health::HealthEvaluator>::default();
+    let mut controller = Alerts::default().with_source(source);
+    for (policy, expected) in [("version: v9\nrules: []\n", "health-rule"), ("", "")] {
+        let mut spec = spec(vec![pool("a", 0, 5)]);
+        policy.clone_into(&mut spec.policy_yaml);
+        let spec = Some(spec);
+        world.accept(Kind::ApplyFleetSpec(ApplyFleetSpec { spec, ..ApplyFleetSpec::default() }));
+        world.reconcile(&mut controller);
+        let listed = world.fleet().problems(LogTime::from_ms(world.now_ms()));
+        assert_eq!(listed.into_iter().map(|one| one.key).collect::<String>(), expected);
+        assert_eq!(keys(&world).concat(), expected);
+    }
+}

@@ -3,6 +3,7 @@
 use std::{sync::Arc, time::Duration};
 
 use navarch_fleet::{FleetState, LogTime, Node, NodeState, Problem, ProblemKind};
+use navarch_health::HealthEvaluator;
 use navarch_proto::api::ControllerReport;
 use navarch_provider::CallCounts;
 use navarch_store::liveness::{Liveness, interval_hint_ms, timeout_ms};
@@ -104,6 +105,23 @@ impl ProblemSource for Arc<CallCounts> {
             Some(Problem::new(ProblemKind::Provider, &id, text, next).alert_after(lasting))
         };
         providers.filter_map(|one| problem(&one.name)).collect()
+    }
+}
+
+/// Detects a health policy that another build has accepted. Only the leader evaluates reports.
+impl ProblemSource for HealthEvaluator {
+    fn problems(&self, fleet: &FleetState, _: u64) -> Vec<Problem> {
+        // The built-in policy belongs to this build.
+        if fleet.policy_yaml().is_empty() {
+            return Vec::new();
+        }
+        Vec::from_iter(self.problem(fleet).map(|error| {
+            let text = format!(
+                "the leader cannot load the health policy, so GPU events only make nodes degraded; \
+                 apply a policy that its version accepts: {error}"
+            );
+            Problem::new(ProblemKind::HealthRule, "", text, "navarch config get")
+        }))
     }
 }
 
