@@ -22,7 +22,7 @@ const NAME: &str = "alerts";
 const REWRITE_INTERVAL: Duration = Duration::from_secs(30);
 /// The maximum number of problems in one log entry.
 const BATCH: usize = 200;
-/// How long a new leader takes to detect problems again that the feature level cannot record.
+/// How long it takes to detect unrecorded problems again, under a new leader or after adopt mode.
 const DETECTED_WITHIN_MS: u64 = 180_000;
 
 /// The controller that records the problems that only the leader can detect, fires an alert once a
@@ -33,6 +33,8 @@ pub(crate) struct Alerts {
     /// When this leader first saw each current problem, on its own clock and on the fleet's.
     seen: BTreeMap<String, (Instant, LogTime)>,
     rewritten_at: Option<Instant>,
+    /// When adopt mode last held up the operation of each subject.
+    suspended: BTreeMap<String, LogTime>,
     sources: Vec<Box<dyn ProblemSource>>,
 }
 
@@ -77,7 +79,9 @@ impl Alerts {
                 due.extend(has_lasted(one).then_some(one.key.as_str()));
             }
         }
-        steps.extend(alerts(fleet, &all, &due, log_now));
+        self.suspended.retain(|_, at| log_now < at.plus_ms(DETECTED_WITHIN_MS));
+        self.suspended.extend(suspended_subjects(fleet, &all).map(|one| (one.clone(), log_now)));
+        steps.extend(alerts(fleet, &all, &due, &self.suspended, log_now));
         steps
     }
 
@@ -109,15 +113,20 @@ impl Alerts {
 
 /// Resolves the alerts whose problem has ended, and fires those of the listed problems that are
 /// `due` or have a part that is.
-fn alerts(fleet: &FleetState, all: &[Problem], due: &BTreeSet<&str>, now: LogTime) -> Vec<Kind> {
+fn alerts(
+    fleet: &FleetState,
+    all: &[Problem],
+    due: &BTreeSet<&str>,
+    suspended: &BTreeMap<String, LogTime>,
+    now: LogTime,
+) -> Vec<Kind> {
     let present: BTreeSet<_> = all.iter().map(|one| one.key.as_str()).collect();
     let may_lack_parts = !fleet.supports(Feature::Problems)
         && now < fleet.session().opened_at.plus_ms(DETECTED_WITHIN_MS);
     let lasts = |key: &str| present.contains(key) || (may_lack_parts && Problem::is_combined(key));
-    let suspended = suspended_subjects(fleet, all);
     let is_undecided = |alert: &Alert| match Problem::is_combined(&alert.key) {
         true => !suspended.is_empty(),
-        false => suspended.contains(&*alert.subject),
+        false => suspended.contains_key(&*alert.subject),
     };
     let ended = fleet
         .alerts()
@@ -132,15 +141,18 @@ fn alerts(fleet: &FleetState, all: &[Problem], due: &BTreeSet<&str>, now: LogTim
     steps
 }
 
-/// Returns the nodes whose operations wait for the end of adopt mode. Only then does it show
-/// whether their earlier problems remain.
-fn suspended_subjects<'a>(fleet: &FleetState, all: &'a [Problem]) -> BTreeSet<&'a str> {
-    let suspended = all.iter().filter(|one| {
+/// Returns the nodes whose operations wait for the end of adopt mode. Whether their earlier problems
+/// remain shows only once those operations have run again.
+fn suspended_subjects<'a>(
+    fleet: &FleetState,
+    all: &'a [Problem],
+) -> impl Iterator<Item = &'a String> {
+    let suspended = all.iter().filter(move |one| {
         fleet.adoption().is_some()
             && one.kind == ProblemKind::OperationStopped
             && !Problem::is_combined(&one.key)
     });
-    suspended.map(|one| one.subject.as_str()).collect()
+    suspended.map(|one| &one.subject)
 }
 
 fn record(key: &str, step: Step, text: &str, subject: &str) -> Kind {

@@ -197,9 +197,14 @@ async fn restore_keeps_the_problems_and_alerts_of_broken_nodes() {
     owned.run(30).await;
     assert_eq!(owned.problems(), ["adoption", "needs-replacement", "operation-stopped"]);
     assert!(owned.fleet.world.events("alert-resolved").is_empty());
+    // This controller's pass comes before the operations continue.
+    let mut early = crate::alert::alerts::Alerts::default();
+    owned.fleet.world.reconcile(&mut early);
     owned.fleet.world.accept(Kind::EndAdoption(EndAdoption::default()));
+    owned.fleet.world.reconcile(&mut early);
     owned.run(30).await;
     assert_eq!(owned.fleet.alerts(), alerts);
+    assert_eq!(owned.fleet.world.events("alert-resolved").len(), 1, "only adopt mode has ended");
 }
 
 #[tokio::test(flavor = "current_thread")]
