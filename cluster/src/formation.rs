@@ -99,6 +99,7 @@ fn local_replica(context: &Context) -> LocalReplica<'_> {
         public_address: &context.config.public_address,
         store_id: &context.store_id,
         bootstrap: context.config.bootstrap,
+        restored_at: context.health.restored_at.get().map_or("", String::as_str),
         initial_replicas: &context.config.initial_replicas,
     }
 }

@@ -13,6 +13,8 @@ pub(crate) struct LocalReplica<'a> {
     pub(crate) public_address: &'a str,
     pub(crate) store_id: &'a str,
     pub(crate) bootstrap: bool,
+    /// The address of a restored group that has replaced a replica at this address, or empty.
+    pub(crate) restored_at: &'a str,
     /// The initial replicas, including this one. If empty, this replica waits to be added.
     pub(crate) initial_replicas: &'a [InitialReplica],
 }
@@ -54,6 +56,15 @@ pub(crate) fn decide(own: &LocalReplica<'_>, answers: &[Answer]) -> Decision {
     }
     if let Some((replica, hello)) = responses.iter().find(|(_, hello)| hello.formed) {
         return formed_without_us(own, replica, hello);
+    }
+    let mut restores =
+        responses.iter().map(|(_, hello)| &*hello.restored_at).chain([own.restored_at]);
+    if let Some(address) = restores.find(|address| !address.is_empty()).filter(|_| !own.bootstrap) {
+        return Decision::Wait(format!(
+            "the group that ran here was restored at {address}; {}; to form a separate group \
+             instead, start one replica with --bootstrap",
+            waiting(own)
+        ));
     }
     if own.initial_replicas.is_empty() {
         let why = "cluster.initial_replicas lists no other replicas; use --bootstrap to create a new \

@@ -14,6 +14,7 @@ fn own<'a>(name: &'a str, initial_replicas: &'a [InitialReplica]) -> LocalReplic
         public_address: "own:5000",
         store_id: "own-store",
         bootstrap: false,
+        restored_at: "",
         initial_replicas,
     }
 }
@@ -149,4 +150,17 @@ fn replica_with_no_initial_peers_configured_explains_how_to_join_a_raft_group() 
         "{message}"
     );
     assert!(message.contains("--bootstrap"), "{message}");
+}
+
+#[test]
+fn emptied_replicas_of_a_restored_group_form_another_only_with_bootstrap() {
+    let abc = list(&["a", "b", "c"]);
+    let called = changed("c", |hello| hello.restored_at = "new:7000".to_owned());
+    for (restored_at, third) in [("new:7000", Some(hello("c"))), ("", called)] {
+        let answers = answers(&[("b", Some(hello("b"))), ("c", third)]);
+        for (bootstrap, expected) in [(false, "wait"), (true, "form")] {
+            let local = LocalReplica { bootstrap, restored_at, ..own("a", &abc) };
+            assert_eq!(kind(&decide(&local, &answers)), expected);
+        }
+    }
 }

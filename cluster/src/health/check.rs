@@ -54,6 +54,9 @@ pub(crate) async fn check_all(context: &Context) -> Vec<CheckResult> {
 /// Records what another member's check contains. Reports travel in both directions, so that they
 /// arrive even if only one of the two replicas can call the other.
 pub(crate) fn receive_check(context: &Arc<Context>, request: &peer::HelloRequest) {
+    if !request.restored_at.is_empty() {
+        context.health.restored_at.get_or_init(|| request.restored_at.clone());
+    }
     restores::learn(context, request.restored.as_ref(), &request.restored_at);
     let (Some(from), Some(report)) = (&request.from, &request.health) else { return };
     let is_member = context.running().is_some_and(|own| own.identity.cluster_id == from.cluster_id)

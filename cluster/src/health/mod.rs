@@ -24,7 +24,7 @@ use std::{
     error::Error as _,
     path::Path,
     sync::{
-        Mutex, MutexGuard, PoisonError,
+        Mutex, MutexGuard, OnceLock, PoisonError,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
@@ -56,6 +56,8 @@ pub(crate) struct Health {
     pub(crate) diverged: Marker,
     /// Set once a restored group has replaced this replica's group.
     pub(crate) superseded: Marker,
+    /// The address of a restored group that has called this replica as a former one.
+    pub(crate) restored_at: OnceLock<String>,
 }
 
 /// The results of the checks of one peer.
@@ -102,6 +104,7 @@ impl Health {
             refusals: AtomicU64::new(0),
             diverged: Marker::open(directory.join("diverged")),
             superseded: Marker::open(directory.join("superseded")),
+            restored_at: OnceLock::new(),
         }
     }
 

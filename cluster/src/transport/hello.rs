@@ -83,6 +83,7 @@ pub(crate) fn answer_hello(
         certificate_problems: context.vitals.certificate_problems().clone(),
         health: context.running().map(|_| own_report(context)),
         lineage: context.health.lineage(),
+        restored_at: context.health.restored_at.get().cloned().unwrap_or_default(),
         wants_rejoin: config.auto_rejoin && context.running().is_none(),
         ..peer::HelloResponse::default()
     };
