@@ -81,6 +81,7 @@ pub use offline_export::{OfflineExport, OfflineExportError, export_directory};
 pub use peer_probe::Presence;
 pub use peer_probe::{Answering, PeerProbe, probe_peers, probe_peers as who_answers};
 pub use proposer::Applied;
+pub use rejoin::RejoinChange;
 pub use relay::RelayHandler;
 pub use replica::Replica;
 pub use replica_error::{

@@ -7,7 +7,7 @@ use openraft::{
     errors::{ChangeMembershipError, ClientWriteError, RaftError},
     raft::ClientWriteResponse,
 };
-use tokio::sync::{Mutex, oneshot};
+use tokio::sync::{Mutex, broadcast, oneshot};
 
 use crate::{
     config::is_loopback,
@@ -18,6 +18,7 @@ use crate::{
     levels::decode_build,
     moved_replica::{require_current_log, require_moved},
     proposer::Proposer,
+    rejoin::RejoinChange,
     replica_error::MembershipError,
     replica_id::ReplicaId,
     status::status,
@@ -43,11 +44,12 @@ pub(crate) struct Membership {
     context: Arc<Context>,
     proposer: Arc<Proposer>,
     change_lock: Mutex<()>,
+    pub(crate) rejoins: broadcast::Sender<RejoinChange>,
 }
 
 impl Membership {
     pub(crate) fn new(context: Arc<Context>, proposer: Arc<Proposer>) -> Self {
-        Self { context, proposer, change_lock: Mutex::new(()) }
+        Self { context, proposer, change_lock: Mutex::new(()), rejoins: broadcast::Sender::new(16) }
     }
 
     /// Adds the waiting replica `name` at `address` as a learner with a new ID, or updates the

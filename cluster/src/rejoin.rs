@@ -25,6 +25,18 @@ const STABLE_FOR: Duration = Duration::from_secs(5);
 /// The timeout for one step.
 const STEP_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// A membership change that this replica has made for a rejoin.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct RejoinChange {
+    /// The name of the replica that rejoins.
+    pub replica: String,
+    /// Whether a member was added. Otherwise one was removed.
+    pub is_addition: bool,
+    /// Why the change was made.
+    pub reason: String,
+}
+
 /// A member, as far as it matters for a rejoin.
 #[derive(Clone, Debug)]
 struct Member {
@@ -90,7 +102,7 @@ async fn advance(context: &Context, membership: &Membership) -> Result<(), Membe
     let (Step::AddBeside(id) | Step::Invite(id) | Step::Abandon(id) | Step::Swap { old: id, .. }) =
         step;
     let Some(info) = stored.get_node(&id) else { return Ok(()) };
-    match step {
+    let (is_addition, reason) = match step {
         Step::AddBeside(old) => {
             let Some(newcomer) = context.health.newcomer(old) else { return Ok(()) };
             let store_id = newcomer.store_id().to_owned();
@@ -100,21 +112,17 @@ async fn advance(context: &Context, membership: &Membership) -> Result<(), Membe
                 ..info.clone()
             };
             let id = membership.add_member(&stored, &info, deadline).await?;
-            tracing::warn!(
-                replica = info.name,
-                id,
-                "a replica has lost its data, and rejoins as a learner"
-            );
+            (true, format!("member {old} has lost its data, and rejoins as learner {id}"))
         }
         Step::Invite(replica_id) => {
             let identity =
                 GroupIdentity { cluster_id: running.identity.cluster_id.clone(), replica_id };
             let invited = formation::invite(context, &identity, info).await;
-            invited.map_err(|reason| MembershipError::Unknown { reason })?;
+            return invited.map_err(|reason| MembershipError::Unknown { reason });
         }
         Step::Abandon(id) => {
             membership.change(&stored, ChangeMembers::RemoveNodes([id].into()), deadline).await?;
-            tracing::warn!(replica = info.name, id, "removed a learner whose rejoin is obsolete");
+            (false, format!("learner {id} is removed, because its rejoin is obsolete"))
         }
         Step::Swap { old, new } => {
             let mut voters: BTreeSet<u64> = stored.voter_ids().collect();
@@ -126,9 +134,13 @@ async fn advance(context: &Context, membership: &Membership) -> Result<(), Membe
                 ChangeMembers::RemoveNodes([old].into())
             };
             membership.change(&stored, change, deadline).await?;
-            tracing::info!(replica = info.name, old, new, "a replica has rejoined with a new ID");
+            (false, format!("member {old} is removed, because it has rejoined as member {new}"))
         }
-    }
+    };
+    tracing::warn!(replica = info.name, "{reason}");
+    // Sending fails only if there is no subscriber.
+    let _ =
+        membership.rejoins.send(RejoinChange { replica: info.name.clone(), is_addition, reason });
     Ok(())
 }
 

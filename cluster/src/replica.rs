@@ -4,7 +4,7 @@ use bytes::Bytes;
 use futures::Stream;
 use navarch_host::Instant;
 use navarch_proto::peer;
-use tokio::sync::watch;
+use tokio::sync::{broadcast, watch};
 
 use crate::{
     config::ReplicaConfig,
@@ -18,6 +18,7 @@ use crate::{
     membership::Membership,
     proposer::{Applied, Proposer},
     read_index::ReadIndexer,
+    rejoin::RejoinChange,
     relay::{RelayClient, Urgency},
     replica_error::{
         ExportError, MembershipError, ProposeError, ReadError, RelayError, StartError,
@@ -105,6 +106,12 @@ impl Replica {
     pub async fn relay_batched(&self, body: Bytes, deadline: Instant) -> Result<Bytes, RelayError> {
         let deadline = self.inner.context.local_deadline(deadline);
         self.inner.relay.relay(body, deadline, Urgency::Batched).await
+    }
+
+    /// Subscribes to the membership changes that this replica makes without an operator.
+    #[doc(hidden)]
+    pub fn rejoin_changes(&self) -> broadcast::Receiver<RejoinChange> {
+        self.inner.membership.rejoins.subscribe()
     }
 
     /// Returns a peer's clock offset and certificate load errors, or `None` if the peer is not

@@ -7,13 +7,14 @@ use tokio_util::sync::CancellationToken;
 use crate::{
     call::Api,
     dispatch::{eligibility::publish_lineage, overload::report_refusals},
+    group::administration::record_rejoins,
     metrics::disk::publish_vitals,
 };
 
 impl Api {
     /// Runs the API's background tasks until `stop` is canceled: waking command polls, balancing
-    /// agents, recording command deliveries and failed authentication, sampling pool sizes, and
-    /// publishing disk usage, refused clients and the group's lineage.
+    /// agents, recording command deliveries, rejoins and failed authentication, sampling pool sizes,
+    /// and publishing disk usage, refused clients and the group's lineage.
     pub async fn run(self: Arc<Self>, stop: CancellationToken) {
         let (Self { store, liveness, auth, dispatch, metrics, .. }, replica) =
             (&*self, self.replica());
@@ -23,6 +24,7 @@ impl Api {
             stop.run_until_cancelled(dispatch.waiters.watch_leader(replica, store.clock())),
             stop.run_until_cancelled(publish_lineage(&self)),
             stop.run_until_cancelled(report_refusals(&self)),
+            stop.run_until_cancelled(record_rejoins(&self)),
             stop.run_until_cancelled(self.rebalancer.run(&self)),
             stop.run_until_cancelled(dispatch.deliveries.run(store, replica)),
             stop.run_until_cancelled(auth.failures.run(store, replica)),

@@ -242,6 +242,12 @@ async fn wiped_replica_rejoins_by_itself_and_the_leader_logs_faults_of_replicas_
     );
     group.start_replica(wiped).unwrap();
     wait_for_log(host, &group, leader, &["has rejoined"]).await;
+    until(host, "the rejoin in the event log", LIMIT, || async {
+        let (_, text) = run(group.address(leader), "events --since 0 -o json");
+        (text.contains("replica-added") && text.contains("has rejoined")).then_some(()).ok_or(text)
+    })
+    .await
+    .unwrap();
     group.wait_ready(wiped, LIMIT).await.unwrap();
     group.kill(leader).await.unwrap();
     register(&group.client_of(wiped), "b").await;

@@ -94,7 +94,7 @@ async fn report(store: &FleetStore, replica: &Replica, reason: String) -> Result
     send_to_leader(replica, call, &record, store.clock().now() + RECORD_TIMEOUT).await
 }
 
-/// Proposes the report of authentication failures to the Raft log. Must be called on the leader.
+/// Proposes a record on behalf of the replica that it names. Must be called on the leader.
 pub(crate) async fn propose(
     store: &FleetStore,
     record: RecordAdministration,

@@ -3,17 +3,19 @@
 
 use std::time::Duration;
 
-use navarch_cluster::ReplicaId;
+use navarch_cluster::{RejoinChange, ReplicaId};
 use navarch_fleet::Feature;
 use navarch_proto::{
     fleet::{AdministrativeAction, RecordAdministration, proposal::Kind},
     peer::RelayedCall,
 };
 use navarch_store::Author;
+use tokio::sync::broadcast::error::RecvError;
 use tonic::Status;
 
 use crate::{
-    call::{Call, CallContext},
+    auth::denied_calls,
+    call::{Api, Call, CallContext},
     dispatch::propose_at_leader::send_to_leader,
 };
 
@@ -69,4 +71,24 @@ async fn relay(call: &Call, record: &RecordAdministration, level: u32) -> Result
 pub(crate) async fn propose(call: &Call, record: RecordAdministration) -> Result<(), Status> {
     let author = Author::caller(call.context.principal.name());
     call.propose(Kind::RecordAdministration(record), &author).await.map(drop)
+}
+
+/// Records the membership changes that this replica makes as the leader, for replicas that rejoin.
+pub(crate) async fn record_rejoins(api: &Api) {
+    let mut changes = api.replica().rejoin_changes();
+    loop {
+        let RejoinChange { replica, is_addition, reason } = match changes.recv().await {
+            Ok(change) if api.store.view().fleet.supports(Feature::AuditLog) => change,
+            Ok(_) | Err(RecvError::Lagged(_)) => continue,
+            Err(RecvError::Closed) => return,
+        };
+        let action = match is_addition {
+            true => AdministrativeAction::ReplicaAdded,
+            false => AdministrativeAction::ReplicaRemoved,
+        };
+        let record = RecordAdministration { action: action.into(), replica, reason };
+        if let Err(error) = denied_calls::propose(&api.store, record, RECORD_TIMEOUT).await {
+            tracing::warn!(error, "failed to record a replica's rejoin in the event log");
+        }
+    }
 }
