@@ -290,7 +290,12 @@ impl<'a> Call<'a> {
         let last = self.last.take();
         let last_error = match &last {
             Some((index, error)) => {
-                format!("{}: {error}", self.inner.picker.replicas()[*index].address.name)
+                // Every other error comes from a running replica.
+                let advice = match error {
+                    TryError::Connect(_) => "; check that a replica is running at that address",
+                    _ => "",
+                };
+                format!("{}: {error}{advice}", self.inner.picker.replicas()[*index].address.name)
             }
             None => "no attempt was made to call a replica".to_owned(),
         };

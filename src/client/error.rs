@@ -76,8 +76,7 @@ pub enum CallError {
     /// No replica was reachable, or none had a leader, before the deadline.
     #[error(
         "no replica could serve the call within {waited:.1?}: {attempts} attempt(s) on \
-         {endpoints}, last error: {last}{}{}",
-        advice(last),
+         {endpoints}, last error: {last}{}",
         may_have_happened(repeat_as)
     )]
     Unreachable {
@@ -96,8 +95,7 @@ pub enum CallError {
     /// A replica received the call but did not respond in time. A write may or may not have taken
     /// effect.
     #[error(
-        "no answer within {waited:.1?}: {attempts} attempt(s) on {endpoints}, last error: {last}; \
-         increase --timeout to wait longer{}",
+        "no answer within {waited:.1?}: {attempts} attempt(s) on {endpoints}, last error: {last}{}",
         may_have_happened(repeat_as)
     )]
     TimedOut {
@@ -201,23 +199,9 @@ impl CallError {
     }
 }
 
-/// Returns a troubleshooting hint, unless the last error already contains one.
-fn advice(last: &str) -> &'static str {
-    match [UNTRUSTED, OVERLOADED, "superseded", "restored"].iter().any(|part| last.contains(part)) {
-        true => "",
-        false => {
-            "; check that a majority of the replicas is running and that the addresses are \
-             correct"
-        }
-    }
-}
-
 fn may_have_happened(repeat_as: &Option<String>) -> String {
     repeat_as.as_ref().map_or_else(String::new, |id| {
-        format!(
-            "; the write may have taken effect: check before you retry, or retry with request id \
-             {id}"
-        )
+        format!("; the write may have taken effect (request id {id})")
     })
 }
 
@@ -244,9 +228,6 @@ fn code_name(code: Code) -> &'static str {
     }
 }
 
-const OVERLOADED: &str = "the replica is overloaded and refused the connection; retry later";
-const UNTRUSTED: &str = "its certificate is not accepted";
-
 /// The failure of one attempt. Another replica or a later attempt may still succeed.
 #[derive(Clone, Debug, Error)]
 pub(super) enum TryError {
@@ -254,10 +235,10 @@ pub(super) enum TryError {
     #[error("{0}")]
     Connect(Arc<str>),
     /// The replica refused the TLS handshake, because too many clients are connecting.
-    #[error("{OVERLOADED}")]
+    #[error("the replica is overloaded and refused the connection; retry later")]
     Overloaded,
     /// The replica's certificate is not trusted. Retrying that replica cannot succeed.
-    #[error("{UNTRUSTED} ({0}): specify its CA certificate with --ca-file")]
+    #[error("its certificate is not accepted ({0}): specify its CA certificate with --ca-file")]
     Untrusted(Arc<str>),
     /// The client and the replica disagree on whether to use TLS.
     #[error("{0}")]

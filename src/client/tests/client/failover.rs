@@ -156,6 +156,7 @@ async fn error_warns_when_a_write_may_have_taken_effect() {
         let error = client.call::<RegisterNode>(registration(0), &options).await.unwrap_err();
         let observed = error.to_string();
         assert_eq!(observed.contains("may have taken effect"), unsure, "{observed}");
+        assert!(!observed.contains("is running"), "the replica has answered: {observed}");
     }
 }
 
@@ -223,7 +224,7 @@ async fn client_fails_early_and_lists_all_addresses_if_no_replica_is_reachable()
     assert_eq!(error.failure(), Failure::Unreachable);
     let text = error.to_string();
     assert!(text.contains("127.0.0.1:1,127.0.0.1:2"), "{text}");
-    assert!(text.contains("refused"), "{text}");
+    assert!(text.contains("refused") && text.contains("is running"), "{text}");
     assert!(!text.contains("may have taken effect"), "{text}");
 }
 
@@ -239,6 +240,7 @@ async fn write_timeout_error_includes_the_request_id() {
     let state = script.lock();
     let id = state.calls[0].text("navarch-request-id");
     assert!(error.to_string().contains(id), "{error}");
+    assert!(!error.to_string().contains("--timeout"), "only the CLI has that flag: {error}");
     let observed =
         state.calls[0].text("grpc-timeout").trim_end_matches('m').parse::<u32>().unwrap();
     assert!((100..=200).contains(&observed), "{observed}");
