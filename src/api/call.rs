@@ -304,8 +304,8 @@ impl Call {
         }
         Err(Status::unavailable(
             "this replica belongs to no group yet: a new group forms once all of its \
-             cluster.initial_replicas run and reach each other; to join an existing group, run \
-             `navarch replica add` there",
+             cluster.initial_replicas run and reach each other, or with --bootstrap if it has none; \
+             to join an existing group, run `navarch replica add` there",
         ))
     }
 }

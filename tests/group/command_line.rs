@@ -78,6 +78,7 @@ async fn cli_reports_typos_tls_mismatch_and_lost_quorum_with_exit_codes() {
     }
     let (code, cli_output) = run(&alone, "--timeout 2s replica list");
     assert!(code == 4 && cli_output.contains("belongs to no group yet"), "{code}: {cli_output}");
+    assert!(cli_output.contains("--bootstrap"), "{cli_output}");
     let leader = group.leader(LIMIT).await.unwrap();
     for index in (0..3).filter(|&index| index != leader) {
         group.kill(index).await.unwrap();

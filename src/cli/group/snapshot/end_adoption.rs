@@ -101,8 +101,8 @@ fn render_forecast(forecast: &api::EndAdoptionResponse, screen: Screen) -> Strin
         ("Nodes whose jobs may be killed by a drain or repair:", &forecast.disruptions),
         ("Will be terminated unless their agents register in time:", &forecast.unregistered),
         (
-            "Nodes that have sent no heartbeat to this leader yet. They count toward the pool's \
-             size, even if their machines are gone.\nIf they stay silent, they are marked lost, \
+            "Nodes that have sent no heartbeat to this leader yet. If they stay silent, they are \
+             marked lost.\nThose that Navarch launched count toward their pool's size until then, \
              and are the first to be terminated or replaced:",
             &forecast.silent_nodes,
         ),
