@@ -137,12 +137,6 @@ impl Shared {
 }
 
 impl Acknowledged {
-    /// Returns the longest interval between consecutive acknowledgments.
-    pub fn longest_gap(&self) -> Duration {
-        let gaps = self.writes.windows(2).map(|pair| pair[1].at.since(pair[0].at));
-        gaps.max().unwrap_or_default()
-    }
-
     /// Appends results that were collected later.
     pub fn extend(&mut self, later: Self) {
         self.writes.extend(later.writes);
@@ -155,20 +149,4 @@ async fn register(client: &Client, node_id: String) -> Result<(), String> {
         api::RegisterNodeRequest { node_id, provider: "chaos".to_owned(), ..Default::default() };
     let answer = client.call::<RegisterNode>(request, &CallOptions::within(LIMIT)).await;
     answer.map(drop).map_err(|error| error.to_string())
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[tokio::test]
-    async fn longest_write_gap_is_the_longest_time_between_consecutive_acknowledged_writes() {
-        let start = Host::system().clock.now();
-        let took = Duration::from_millis(1);
-        let writes =
-            [0, 5, 90, 95].map(|ms| Written { at: start + Duration::from_millis(ms), took });
-        let results = Acknowledged { writes: writes.into(), failures: Vec::new() };
-        assert_eq!(results.longest_gap(), Duration::from_millis(85));
-        assert_eq!(Acknowledged::default().longest_gap(), Duration::ZERO);
-    }
 }

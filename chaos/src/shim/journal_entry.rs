@@ -128,9 +128,4 @@ impl JournalEntry {
             | Operation::RemoveDirectory { .. } => true,
         }
     }
-
-    /// Returns whether the record marks the start or end of a sync.
-    pub fn is_sync_marker(&self) -> bool {
-        matches!(self.operation, Operation::SyncBegins { .. } | Operation::SyncEnds { .. })
-    }
 }
