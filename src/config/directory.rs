@@ -3,6 +3,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs, io,
+    os::unix::fs::FileTypeExt as _,
     path::{Path, PathBuf},
 };
 
@@ -99,6 +100,12 @@ fn list(root: &Path) -> io::Result<Vec<PathBuf>> {
             if path.is_dir() {
                 pending.push((path, depth + 1));
             } else if name.ends_with(".yaml") || name.ends_with(".yml") {
+                // Opening a named pipe would wait for a writer.
+                if path.metadata().is_ok_and(|file| file.file_type().is_fifo()) {
+                    let text =
+                        format!("{} is a named pipe; replace it with a file", path.display());
+                    return Err(io::Error::other(text));
+                }
                 paths.push(path);
                 within(paths.len(), MAX_FILES, "YAML files")?;
             }
@@ -183,6 +190,15 @@ fn child<'a>(node: &'a Node, key: &'a str) -> Option<(&'a Entry, &'a str)> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn named_pipe_in_a_configuration_directory_is_rejected_without_being_opened() {
+        let directory = tempfile::tempdir().unwrap();
+        let pipe = directory.path().join("a.yaml");
+        assert!(std::process::Command::new("mkfifo").arg(pipe).status().unwrap().success());
+        let error = list(directory.path()).unwrap_err().to_string();
+        assert!(error.contains("a.yaml is a named pipe"), "{error}");
+    }
 
     #[test]
     fn only_yaml_files_count_toward_the_file_limit_of_a_config_directory() {
