@@ -4,12 +4,14 @@ use navarch::client::{
     CallOptions,
     rpc::{GetRollout, IssueCommand, RegisterNode, StartRollout},
 };
-use navarch_chaos::until;
+use navarch_chaos::{proc::Group, until};
 use navarch_proto::api;
 use tonic::Code;
 
 use crate::group::{
     LIMIT, Turn,
+    command_line::run,
+    group,
     nodes::{OPERATORS, client, start_with_tokens},
 };
 
@@ -23,6 +25,33 @@ async fn node_that_returns_from_maintenance_keeps_its_turn_in_a_planned_rollout(
     assert_eq!(uncordon_waiting_nodes(false).await, ["skipped", "pending"]);
 }
 
+#[tokio::test]
+async fn repeated_repair_of_two_nodes_leaves_the_second_waiting_in_its_rollout() {
+    let turn = Turn::take().await;
+    let group = Group::start(&turn.host, group()).await.unwrap();
+    let (agent, options) = (group.client().unwrap(), CallOptions::within(LIMIT));
+    for node_id in ["a", "b"].map(str::to_owned) {
+        agent.call::<RegisterNode>(registration(node_id), &options).await.unwrap();
+    }
+    let repair = "node repair a b --action reset-gpu --max-unavailable 1 --yes";
+    for (line, expected) in [(repair, "queued in rollout ro-1"), ("operation list", "op-")] {
+        until(&turn.host, expected, LIMIT, || async {
+            let (_, text) = run(group.address(0), line);
+            text.contains(expected).then_some(()).ok_or(text)
+        })
+        .await
+        .unwrap();
+    }
+    let (code, text) = run(group.address(0), repair);
+    assert!(code == 1 && text.contains("already part of rollout ro-1"), "{code}: {text}");
+}
+
+fn registration(node_id: String) -> api::RegisterNodeRequest {
+    let labels = [(navarch_fleet::REPAIR_LABEL.to_owned(), "reset-gpu".to_owned())].into();
+    let metadata = Some(api::NodeMetadata { labels, ..Default::default() });
+    api::RegisterNodeRequest { node_id, metadata, ..Default::default() }
+}
+
 /// Uncordons two nodes that wait in a rollout, of which the second was cordoned. Returns their
 /// states in the rollout.
 async fn uncordon_waiting_nodes(is_repair: bool) -> Vec<String> {
@@ -32,10 +61,7 @@ async fn uncordon_waiting_nodes(is_repair: bool) -> Vec<String> {
     // No agent runs the first node's reset, so the others never get their turn.
     let node_ids = ["a", "b", "c"].map(str::to_owned).to_vec();
     for node_id in node_ids.clone() {
-        let labels = [(navarch_fleet::REPAIR_LABEL.to_owned(), "reset-gpu".to_owned())].into();
-        let metadata = Some(api::NodeMetadata { labels, ..Default::default() });
-        let request = api::RegisterNodeRequest { node_id, metadata, ..Default::default() };
-        operator.call::<RegisterNode>(request, &options).await.unwrap();
+        operator.call::<RegisterNode>(registration(node_id), &options).await.unwrap();
     }
     let start = api::StartRolloutRequest {
         node_ids,

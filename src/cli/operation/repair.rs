@@ -144,7 +144,10 @@ impl RepairArguments {
         if self.max_unavailable.is_some() {
             level::require(LIFECYCLE_LEVEL, "--max-unavailable", invocation).await?;
         }
-        if serving.len() < 2 || level::read(invocation).await?.level < LIFECYCLE_LEVEL {
+        // A repeated command must not repair the last node that waits in its rollout at once.
+        let mut operations = out.iter().filter_map(|node| node.operation.as_ref());
+        let max_direct = usize::from(operations.all(|one| one.rollout_id.is_empty()));
+        if serving.len() <= max_direct || level::read(invocation).await?.level < LIFECYCLE_LEVEL {
             return Ok(RepairPlan {
                 direct: nodes.iter().map(id).collect(),
                 rollout: None,
