@@ -175,14 +175,11 @@ pub use scheduler::occupancy::{
     jobs::{describe_job, describe_jobs, describe_outcome},
     permission::Permission,
     removal::JobRule,
-    witnesses::{
-        AgentTestimony, FRESH_MS, GPU_PROCESSES_LABEL, IDLE_AFTER_SECONDS, Observed, Occupancy,
-        Testimony,
-    },
+    witnesses::{AgentTestimony, FRESH_MS, GPU_PROCESSES_LABEL, Observed, Occupancy, Testimony},
 };
 pub use scheduler::{model::SchedulerStatus, readiness::scales_by_demand};
 pub use state::{FleetState, Session};
-pub use time::{DAY_MS, LogTime, Now};
+pub use time::{DAY_MS, HOUR_MS, LogTime, Now};
 pub use topology::location::{
     Domain, GUIDS_LABEL, LocationSource, NVLINK_LABEL, TOPOLOGY_LABEL, check_domain_name,
     check_path,

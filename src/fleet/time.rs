@@ -3,6 +3,9 @@ use std::fmt;
 /// 9999-12-31T23:59:59.999Z: the last time that a protobuf timestamp can hold.
 const LAST_MS: u64 = 253_402_300_799_999;
 
+/// Milliseconds in an hour.
+#[doc(hidden)]
+pub const HOUR_MS: u64 = 3_600_000;
 /// Milliseconds in a UTC day, ignoring leap seconds.
 #[doc(hidden)]
 pub const DAY_MS: u64 = 86_400_000;

@@ -1,5 +1,3 @@
-use std::fmt;
-
 use navarch_proto::api::JobRecord;
 
 /// A Slurm job or Kubernetes Pod that runs on a node.
@@ -97,18 +95,6 @@ impl Work {
     pub fn to_record(&self) -> JobRecord {
         let Self { id, attempt, user, name, gpus, .. } = self.clone();
         JobRecord { id, attempt, user, name, gpus, ..JobRecord::default() }
-    }
-}
-
-impl fmt::Display for Work {
-    /// Formats the work like `job 17 (ann, train.sh)`.
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(&self.id)?;
-        match (self.user.as_str(), self.name.as_str()) {
-            ("", "") => Ok(()),
-            ("", one) | (one, "") => write!(formatter, " ({one})"),
-            (user, name) => write!(formatter, " ({user}, {name})"),
-        }
     }
 }
 

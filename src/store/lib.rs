@@ -43,8 +43,7 @@ pub mod refused_agents;
 pub mod refused_connections;
 #[doc(hidden)]
 pub mod session_clock;
-#[doc(hidden)]
-pub mod silence;
+mod silence;
 mod snapshot_file;
 #[cfg(any(test, feature = "testing"))]
 #[allow(clippy::unwrap_used, clippy::expect_used, reason = "a test fails by panicking")]

@@ -9,14 +9,13 @@ use std::{
 };
 
 use navarch_cluster::Replica;
-use navarch_fleet::{FleetState, LogTime};
+use navarch_fleet::{DAY_MS, FleetState, LogTime};
 use navarch_host::FileLimit;
 use x509_parser::pem::Pem;
 
 /// How long before a token expires `navarch status` starts to warn.
 const TOKEN_WARNING_MS: u64 = 14 * DAY_MS;
 const CERTIFICATE_WARNING_MS: u64 = 90 * DAY_MS;
-const DAY_MS: u64 = 86_400_000;
 /// The maximum number of expiring tokens that the security warnings list.
 const MAX_NAMED: usize = 5;
 

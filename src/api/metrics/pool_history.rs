@@ -135,9 +135,7 @@ pub(crate) fn utilization(
     now: LogTime,
 ) -> Option<u8> {
     let seen = liveness.last_seen(fleet, node.number)?;
-    let is_outdated = node.is_gone()
-        || node.is_lost()
-        || navarch_store::silence::is_silent(fleet, node, seen.at, now);
+    let is_outdated = node.is_gone() || node.is_lost() || liveness.is_overdue(fleet, node, now);
     seen.utilization.filter(|_| !is_outdated)
 }
 

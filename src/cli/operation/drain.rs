@@ -260,6 +260,7 @@ impl DrainWatch {
 
     /// Reads the node's new events and updates the drain stage.
     async fn poll(&mut self, invocation: &Invocation) -> Result<(), Failure> {
+        let has_polled = self.since > 0;
         loop {
             let request = api::ListEventsRequest {
                 since: self.since,
@@ -274,6 +275,15 @@ impl DrainWatch {
                 return Ok(());
             };
             self.since = last.index;
+            for event in
+                answer.events.iter().filter(|one| has_polled && one.kind == "node-draining")
+            {
+                let (node, actor) = (&self.node, one_line_of(&event.actor));
+                message(&format!(
+                    "{actor} has renewed the drain, and may have changed or removed its deadline; \
+                     see `navarch explain node {node}`"
+                ));
+            }
             let mut stages =
                 answer.events.iter().filter_map(|event| DrainStage::after(&event.kind));
             self.stage = stages.next_back().unwrap_or(self.stage);

@@ -2,7 +2,9 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use navarch_fleet::{ConditionClass, FleetState, LogTime, Node, Pool, limits::MAX_SWEEP_NODES};
+use navarch_fleet::{
+    ConditionClass, FleetState, HOUR_MS, LogTime, Node, Pool, limits::MAX_SWEEP_NODES,
+};
 use navarch_proto::{
     api::{ActiveCheck, CheckVerdict, SweepTrigger},
     fleet::StartSweep,
@@ -10,7 +12,6 @@ use navarch_proto::{
 
 use super::workload::Workload;
 
-const HOUR_MS: u64 = 3_600_000;
 /// The delay before an inconclusive check of a node is retried.
 const RETRY_MS: u64 = 6 * HOUR_MS;
 /// The minimum interval between checks of a node that is suspected to be faulty.

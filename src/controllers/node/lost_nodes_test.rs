@@ -261,3 +261,13 @@ async fn nodes_lost_long_ago_stop_counting_toward_the_circuit_breaker_threshold(
     assert_eq!(lost.len(), 6);
     assert!(lost[4].1 > 200, "{lost:?}");
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn node_is_not_silent_while_it_follows_an_earlier_and_longer_interval() {
+    let world = TestFleet::new(vec![crate::testing::pool("a", 1, 1)]);
+    world.running("i1", "a");
+    let (fleet, node) = (world.fleet(), world.node("m-i1"));
+    world.liveness.record_heartbeat(node.number, world.now_ms(), None, 600_000);
+    let is_silent = |ms| world.liveness.is_silent(&fleet, &node, fleet.log_time().plus_ms(ms));
+    assert_eq!([590_000, 1_900_000].map(is_silent), [false, true]);
+}

@@ -74,6 +74,15 @@ async fn replacement_in_progress_counts_once_toward_the_hourly_limit() {
     assert_waits_for(&fleet, "m-i3", HOURLY_LIMIT);
 }
 
+#[tokio::test(flavor = "current_thread")]
+async fn hourly_limit_says_that_it_counts_repairs_in_progress() {
+    let mut fleet = twenty_nodes().await;
+    for node in [NODE, "m-i2", "m-i3"] {
+        report_reset_fault(&mut fleet, node).await;
+    }
+    assert_waits_for(&fleet, "m-i3", "counting each repair in progress");
+}
+
 /// If canceled replacements did not count, a flapping node would cause hundreds of launches a day.
 #[tokio::test(flavor = "current_thread")]
 async fn canceled_replacement_counts_toward_the_hourly_limit() {

@@ -1,12 +1,13 @@
-//! Raises an alert for every drain or operation that has no end in sight.
+//! Raises an alert for every drain, operation or scale-down that has no end in sight.
 
 use std::time::Duration;
 
 use navarch_fleet::{
     Cause, FleetState, Gate, GateRule, JobRule, LogTime, Node, Observed, Occupancy, Operation,
-    OperationState, Problem, ProblemKind, SchedulingState, Step,
+    OperationState, Pool, Problem, ProblemKind, SchedulingState, Step,
 };
 use navarch_proto::fleet::Witness;
+use navarch_scaling::surplus;
 
 use crate::{alert::sources::ProblemSource, scheduler::schedulers::Schedulers};
 
@@ -28,7 +29,8 @@ impl ProblemSource for Waits {
                 .or_else(|| Some((for_step(fleet, &mut gate, node, now)?, Duration::ZERO)))?;
             Some(Problem::of_node(ProblemKind::Waiting, node, text).confirm_after(lasting))
         });
-        waits.filter(|_| JobRule::Alert.is_enforced()).collect()
+        let scale_downs = fleet.pools().filter_map(|pool| for_scale_down(fleet, pool));
+        waits.chain(scale_downs).filter(|_| JobRule::Alert.is_enforced()).collect()
     }
 }
 
@@ -72,6 +74,20 @@ impl Waits {
         };
         Some((describe(node, &seen, deadline), lasting))
     }
+}
+
+/// Reports a pool that keeps paying for machines above its target.
+fn for_scale_down(fleet: &FleetState, pool: &Pool) -> Option<Problem> {
+    let (name, why) = (pool.name.as_str(), &pool.scale_down_held);
+    (!why.is_empty() && !fleet.is_paused(name) && surplus(fleet, name, pool.target) > 0).then(
+        || {
+            let text = format!("pool {name} cannot scale down: {why}");
+            let (id, next) = (format!("pool/{name}"), Problem::command("explain pool", name));
+            Problem::new(ProblemKind::Waiting, &id, text, next)
+                .about("pool", name)
+                .confirm_after(Duration::from_millis(LONG_MS))
+        },
+    )
 }
 
 /// Returns whether a deadline is still to come, or evicted work is within a moderate grace period.

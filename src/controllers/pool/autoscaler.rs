@@ -3,7 +3,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use async_trait::async_trait;
 use futures::future::join_all;
 use navarch_fleet::{
-    EventKind, FleetState, InstanceState, LogTime, Now, Pool, limits::MAX_REASON_BYTES,
+    EventKind, FleetState, InstanceState, LogTime, Node, Now, Pool, Step, limits::MAX_REASON_BYTES,
     needs_demand,
 };
 use navarch_proto::fleet::{DecisionInputs, Demand, PoolSpec, SetPoolTarget, proposal::Kind};
@@ -184,10 +184,23 @@ fn unavailable(fleet: &FleetState, now_ms: u64) -> BTreeMap<&str, UnavailableCou
         };
         let unavailable = pools.entry(instance.pool.as_str()).or_default();
         unavailable.out_of_service += u32::from(!in_service(node));
+        let is_due = compat::autoscaler::is_to_be_replaced(fleet, node, now_ms);
         unavailable.to_be_replaced +=
-            u32::from(compat::autoscaler::is_to_be_replaced(fleet, node, now_ms));
+            u32::from(is_due.unwrap_or_else(|| is_in_repair(fleet, node)));
     }
     pools
+}
+
+/// Returns whether an operation will restore the node's capacity. The jobs on a lost node may delay
+/// that for weeks.
+fn is_in_repair(fleet: &FleetState, node: &Node) -> bool {
+    use navarch_fleet::Cause::{Fault, Interruption, Operator, Unreachable};
+
+    node.operation().is_some_and(|operation| match operation.cause {
+        Unreachable => node.scheduler.as_ref().is_none_or(|one| one.waits_for.is_empty()),
+        Interruption => fleet.offers(node, Step::Terminate),
+        cause => matches!(cause, Fault | Operator),
+    })
 }
 
 fn view(

@@ -158,6 +158,19 @@ async fn nodes_still_marked_unhealthy_do_not_count_as_capacity() {
     assert_eq!(planned(&world), ["target a 4"]);
 }
 
+#[tokio::test(flavor = "current_thread")]
+async fn autoscaler_does_not_compensate_for_a_node_that_an_operator_is_replacing() {
+    let world = running(scaled(3, 6), 3, 50.0);
+    world.report("m-i1", HealthStatus::Unhealthy, HealthStatus::Unknown);
+    world.accept(Kind::CreateOperation(navarch_proto::fleet::CreateOperation {
+        node_id: "m-i1".to_owned(),
+        cause: "operator".to_owned(),
+        action: "replace".to_owned(),
+        ..Default::default()
+    }));
+    assert_eq!(planned(&world), [""; 0]);
+}
+
 fn pass(world: &TestFleet) -> u32 {
     world.reconcile(&mut autoscaler(world)).steps
 }

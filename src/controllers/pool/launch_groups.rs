@@ -158,16 +158,21 @@ impl<'a> Planner<'a> {
     fn with_members(&self, group: &LaunchGroup, members: &[&Instance]) -> LaunchGroup {
         let mut ids: Vec<String> = members.iter().map(|one| one.id.to_string()).collect();
         ids.sort();
-        if ids == group.members {
+        // After a release, the machines that the pool keeps anyway are no longer the group's cost.
+        let shrinks = self.fleet.pool_counts(&self.spec.name).size() > self.minimum_size();
+        let leaves = |one: &Instance| !one.is_live() || (shrinks && !self.stays(one));
+        let billed = members.iter().filter(|one| group.release.is_none() || leaves(one));
+        let prices: Vec<_> = billed.map(|one| self.fleet.price_of(one)).collect();
+        let dollars_an_hour = prices.iter().flatten().fold(0.0, |sum, price| sum + price.per_hour);
+        if ids == group.members && f64::abs(dollars_an_hour - group.dollars_an_hour) < 0.005 {
             return group.clone();
         }
-        let prices: Vec<_> = members.iter().filter_map(|one| self.fleet.price_of(one)).collect();
         LaunchGroup {
             members: ids,
             nano_dollars: launch_group_cost(group, self.now),
             counted_ms: self.now.as_ms(),
-            dollars_an_hour: prices.iter().fold(0.0, |sum, price| sum + price.per_hour),
-            has_unknown_price: group.has_unknown_price || prices.len() < members.len(),
+            dollars_an_hour,
+            has_unknown_price: group.has_unknown_price || prices.iter().any(Option::is_none),
             ..group.clone()
         }
     }

@@ -228,6 +228,7 @@ async fn timeout_keeps_the_machines_that_are_paid_for_anyway(
     let mut test = Fixture::new(ONE_ZONE, change);
     test.run(700).await;
     assert_eq!((test.zones().as_str(), test.launches), (kept, 3));
+    assert!(test.pool().deferred_group().is_none_or(|group| group.dollars_an_hour < 0.01));
 }
 
 #[tokio::test(flavor = "current_thread")]
@@ -241,6 +242,7 @@ async fn timeout_releases_on_demand_machines_and_keeps_older_reserved_ones() {
     test.run(700).await;
     assert_eq!((test.zones().as_str(), test.launches), ("xx", 3));
     assert!(["i1", "i2"].iter().all(|id| test.world.instance(id).is_live()));
+    assert!(test.pool().deferred_group().unwrap().dollars_an_hour < 0.01);
 }
 
 #[tokio::test(flavor = "current_thread")]

@@ -2,8 +2,8 @@ use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use navarch_fleet::{
-    Cause, Condition, ConditionClass, EventKind, FleetState, IDLE_AFTER_SECONDS, Instance, LogTime,
-    Pool, SchedulingState,
+    Cause, Condition, ConditionClass, EventKind, FleetState, Instance, LogTime, Pool,
+    SchedulingState,
 };
 use navarch_proto::fleet::{HoldScaleDown, proposal::Kind};
 use navarch_scaling::ScaleDownPlan;
@@ -40,7 +40,7 @@ pub(crate) struct ScaleDown {
 struct Choice<'a> {
     removed: Vec<&'a Instance>,
     kept: Kept<'a>,
-    /// Why the scheduler keeps the pool from scaling down to its target, or empty if it does not.
+    /// Why the pool cannot scale down to its target, or empty if it can.
     blocked: String,
 }
 
@@ -129,24 +129,25 @@ impl ScaleDown {
             choice.kept.insert(one.id.as_str(), "the scale-down chose another machine".to_owned());
         }
         // A machine without a node cannot be drained, so it stays while it may have work.
-        let may_work = |one: &Instance| {
-            fleet.node_of_instance(one.id.as_str()).is_none()
-                && self.schedulers.work_without_agent(fleet, one, now_ms).is_some()
-        };
-        candidates.retain(|one| !is_held(one) && !may_work(one));
-        Choice { removed: candidates, ..choice }
+        for one in candidates.into_iter().filter(|one| !is_held(one)) {
+            if fleet.node_of_instance(one.id.as_str()).is_none()
+                && let Some(why) = self.schedulers.work_without_agent(fleet, one, now_ms)
+            {
+                choice.blocked = format!("instance {} has no agent to drain it: {why}", one.id);
+            } else {
+                choice.removed.push(one);
+            }
+        }
+        choice
     }
 
     /// Returns how a machine is used, if its agent last reported GPU processes.
     fn by_agent(&self, fleet: &FleetState, instance: &Instance) -> Option<Occupation> {
         let node = fleet.node_of_instance(instance.id.as_str()).filter(|node| !node.is_lost())?;
         let (report, _) = self.liveness.witnesses().processes(node.number)?;
-        let is_idle = report.idle_seconds >= IDLE_AFTER_SECONDS && !fleet.has_workload_system(node);
-        (report.in_use && fleet.has_agent_witness(node)).then_some(if is_idle {
-            Occupation::Serving
-        } else {
-            Occupation::Busy
-        })
+        let is_idle = fleet.are_processes_idle(node, &report);
+        let occupation = if is_idle { Occupation::Serving } else { Occupation::Busy };
+        (report.in_use && fleet.has_agent_witness(node)).then_some(occupation)
     }
 
     /// Returns whether the workload system recently refused to drain the instance's node, so that

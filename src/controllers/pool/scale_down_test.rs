@@ -302,3 +302,26 @@ async fn scale_down_after_a_restore_waits_for_silent_nodes_and_removes_them_firs
     world.accept(Kind::DeclareLost(DeclareLost { node_id, node_revision, ..Default::default() }));
     assert_eq!(planned(&world), ["scale-down m-i3"]);
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn scale_down_that_waits_for_a_machine_without_an_agent_is_a_problem() {
+    use crate::{alert::sources::ProblemSource as _, operation::waits::Waits};
+
+    let world = running(0);
+    world.accept(Kind::AdoptMachine(navarch_proto::fleet::AdoptMachine {
+        instance_id: "i1".to_owned(),
+        pool: "a".to_owned(),
+        provider: "cloud".to_owned(),
+        provider_ref: "m-i1".to_owned(),
+        reason: "a test".to_owned(),
+        by_operator: true,
+        ..Default::default()
+    }));
+    scale(&world, 0);
+    pass(&world);
+    let problems = || Waits(Schedulers::default()).problems(&world.fleet(), world.now_ms());
+    assert!(problems()[0].text.contains("instance i1 has no agent"), "{:?}", problems());
+    world.advance(900).await;
+    pass(&world);
+    assert!(problems().is_empty() && !world.instance("i1").is_live());
+}

@@ -366,6 +366,22 @@ async fn resumed_rollout_checks_again_that_the_gpus_are_idle() {
 }
 
 #[tokio::test(flavor = "current_thread")]
+async fn wait_for_idle_gpus_does_not_succeed_by_timing_out_during_a_pause() {
+    let mut fleet = Fixture::for_rollouts(|_| {}).await;
+    (1..=5).for_each(|number| fleet.upgrade_agent(&format!("m-i{number}")));
+    let request = StartRolloutRequest { drain_deadline_ms: 300_000, ..request("run:driver", 1) };
+    fleet.start(request).await.unwrap();
+    fleet.finish_drain(NODE).await;
+    for (change, next) in [(Change::Pause, "await-idle waiting"), (Change::Resume, "run running")] {
+        fleet.run(10).await;
+        fleet.change(change).await;
+        fleet.run(300).await;
+        fleet.answer(NODE, "await-idle", "").await;
+        assert_eq!(fleet.progress(NODE), format!("planned {next}"));
+    }
+}
+
+#[tokio::test(flavor = "current_thread")]
 async fn retried_program_waits_for_idle_gpus_as_its_first_attempt_did() {
     let mut fleet = upgrading(1).await;
     fleet.reach_program(NODE).await;

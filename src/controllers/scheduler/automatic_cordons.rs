@@ -64,7 +64,7 @@ pub(super) fn is_obsolete(
         return (operation.has_tried_repair() || !cordon.is_from_check)
             && operation.started_at.is_some_and(|at| taken_ms < at.as_ms());
     }
-    let is_new = !node.has_joined_scheduler() || node.unusable().is_some_and(|one| one.is_joining);
+    let is_new = !node.has_joined_scheduler() || node.is_joining();
     let is_recent = |at: LogTime| now < at.plus_ms(RETURNS_WITHIN_MS);
     is_new
         && taken_ms == 0

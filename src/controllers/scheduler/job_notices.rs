@@ -7,7 +7,7 @@ use std::{
 
 use futures::{StreamExt as _, stream};
 use navarch_fleet::{
-    Feature, FleetState, LogTime, Mode, Node, SchedulingState, describe_outcome,
+    Feature, FleetState, LogTime, Mode, Node, SchedulingState, describe_job, describe_outcome,
     limits::MAX_JOBS_PER_ENTRY,
 };
 use navarch_proto::{
@@ -213,6 +213,7 @@ async fn deliver(scheduler: &dyn Scheduler, notice: &Notice) -> (Key, Option<Str
     if record.outcome() == JobOutcome::Signaled
         && let Err(why) = scheduler.signal(job).await
     {
+        let job = describe_job(&job.to_record());
         return (notice.key(), Some(format!("cannot signal {job}: {why}")));
     }
     if let Err(error) = scheduler.notify_owner(job, topic, &describe_outcome(record)).await {

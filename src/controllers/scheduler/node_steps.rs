@@ -136,5 +136,5 @@ fn resumed(fleet: &FleetState, node: &Node, scheduler: &str) -> Kind {
 /// it were uncordoned before that.
 fn may_be_next_spare(fleet: &FleetState, node: &Node) -> bool {
     let spec = node.pool.as_ref().and_then(|name| fleet.pool_spec(name.as_str()));
-    spec.is_some_and(|spec| spec.spares > 0) && node.unusable().is_some_and(|one| one.is_joining)
+    spec.is_some_and(|spec| spec.spares > 0) && node.is_joining()
 }

@@ -1,6 +1,8 @@
 //! Turns a scheduler's last poll into its answer to whether a node has work.
 
-use navarch_fleet::{FleetState, LogTime, Node, Occupancy, PoolName, SchedulingState, Testimony};
+use navarch_fleet::{
+    FleetState, LogTime, Node, Occupancy, PoolName, SchedulingState, Testimony, describe_job,
+};
 use navarch_proto::api::JobRecord;
 use navarch_scheduler::{SchedulerNode, Work};
 
@@ -69,7 +71,8 @@ fn of_listed(
     let evicted = view.evicted.get(id).unwrap_or(&nothing);
     let is_abandoned = |since_ms: &u64| since_ms.saturating_add(WORK_ENDS_WITHIN_MS) <= view.at_ms;
     let returned = seen.work.iter().find(|job| job.has_returned);
-    let returned = returned.map(|job| format!("{job} returned to the node after an eviction"));
+    let returned = returned
+        .map(|job| describe_job(&job.to_record()) + " returned to the node after an eviction");
     Testimony {
         grace_ends: evicted.grace_ends(&seen.work).map(LogTime::from_ms),
         is_dead: match node.is_lost() {

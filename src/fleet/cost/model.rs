@@ -1,6 +1,6 @@
 use crate::{
     ids::{PoolName, ProviderName},
-    time::{DAY_MS, LogTime},
+    time::{DAY_MS, HOUR_MS, LogTime},
 };
 
 /// The day, pool and provider that a cost is recorded under.
@@ -19,7 +19,6 @@ pub(crate) fn cost_by_day(
     price_per_hour: f64,
     (from, until): (LogTime, LogTime),
 ) -> impl Iterator<Item = (u32, u64)> {
-    const HOUR_MS: u128 = 3_600_000;
     #[allow(
         clippy::cast_possible_truncation,
         clippy::cast_sign_loss,
@@ -30,7 +29,7 @@ pub(crate) fn cost_by_day(
     days.map(move |day| {
         let (begin, end) = (LogTime::of_day(day).max(from), LogTime::of_day(day + 1).min(until));
         let ms = end.as_ms().saturating_sub(begin.as_ms()).min(DAY_MS);
-        let nano = u128::from(nano_an_hour) * u128::from(ms) / HOUR_MS;
+        let nano = u128::from(nano_an_hour) * u128::from(ms) / u128::from(HOUR_MS);
         (day, u64::try_from(nano).unwrap_or(u64::MAX))
     })
 }

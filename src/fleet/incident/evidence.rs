@@ -16,9 +16,9 @@ impl FleetState {
     /// Returns the request for a node's agent, until it has reported all evidence of the incident.
     #[doc(hidden)]
     pub fn wanted_evidence(&self, node: &Node, now: LogTime) -> Option<EvidenceRequest> {
-        let stored = self.incidents.open_of(node.id.as_str())?;
+        let stored = self.incidents.open_of(node.id.as_str()).filter(|one| one.awaits_evidence)?;
         let incident = stored.decode().incident;
-        let evidence = incident.evidence.filter(|one| !one.finished)?;
+        let evidence = incident.evidence?;
         Some(EvidenceRequest {
             incident_number: stored.id.0,
             requested_ms: ms(evidence.requested_at),

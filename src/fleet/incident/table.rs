@@ -51,6 +51,7 @@ pub(super) struct Stored {
     pub(super) repair_ms: u64,
     /// The action, end and outcome of each repair.
     pub(super) repairs: Box<[(Arc<str>, u64, RepairOutcome)]>,
+    pub(super) awaits_evidence: bool,
     encoded: Box<[u8]>,
 }
 
@@ -182,6 +183,7 @@ impl IncidentTable {
             ended_ms: incident.ended_at.as_ref().map(to_unix_ms),
             repair_ms: incident.failure_ms / u64::from(incident.outages.max(1)),
             repairs: incident.repairs.iter().map(repair).collect(),
+            awaits_evidence: incident.evidence.as_ref().is_some_and(|one| !one.finished),
             encoded: IncidentRecord { incident: Some(incident), phases, opened_ms }
                 .encode_to_vec()
                 .into(),

@@ -11,11 +11,14 @@ use super::{
     state::InstanceState,
 };
 use crate::{
-    compat::feature::Feature, limits::LEAST_REPURCHASES, pool::model::Pool, state::FleetState,
-    time::LogTime, wording::wording,
+    compat::feature::Feature,
+    limits::LEAST_REPURCHASES,
+    pool::model::Pool,
+    state::FleetState,
+    time::{HOUR_MS, LogTime},
+    wording::wording,
 };
 
-const HOUR_MS: u64 = 3_600_000;
 /// How long a flex-start machine can be `PENDING` before it boots. Source: "About Flex-start VMs",
 /// Compute Engine.
 const FLEX_START_QUEUE_MS: u64 = 2 * HOUR_MS;

@@ -93,7 +93,7 @@ pub struct Node {
     pub(crate) coverage: Arc<str>,
     /// The time at which the node was cordoned as a spare. Any other scheduling change clears this.
     pub spare_since: Option<LogTime>,
-    /// Whether the node was a spare when its last drain began.
+    /// Whether the node was a spare when its last drain or cordon began.
     pub(crate) spare_before_drain: bool,
     /// The node's status in its scheduler, or `None` if all fields have default values.
     pub scheduler: Option<Arc<SchedulerStatus>>,

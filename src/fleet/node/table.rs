@@ -124,8 +124,9 @@ impl NodeTable {
         self.tracked.iter().filter_map(|id| self.by_id.get(id))
     }
 
-    pub(crate) fn withheld(&self) -> impl Iterator<Item = &Arc<Node>> {
-        self.withheld.iter().filter_map(|id| self.by_id.get(id))
+    /// Returns the inactive nodes, and then the active ones on which their scheduler starts no jobs.
+    pub(crate) fn inactive_or_withheld(&self) -> impl Iterator<Item = &Arc<Node>> {
+        self.inactive().chain(self.withheld.iter().filter_map(|id| self.by_id.get(id)))
     }
 
     pub(crate) fn blind(&self) -> &BlindNodes {

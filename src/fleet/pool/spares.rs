@@ -15,7 +15,7 @@ use crate::{
     instance::{model::Instance, state::InstanceState},
     node::{model::Node, scheduling_state::SchedulingState, state::NodeState},
     state::FleetState,
-    time::LogTime,
+    time::{HOUR_MS, LogTime},
 };
 
 impl Node {
@@ -197,7 +197,7 @@ impl FleetState {
         let waiting: Vec<_> =
             self.inactive_in(name).filter(|node| node.spare_since.is_some()).collect();
         let idle = waiting.iter().map(|node| self.idle_cost(node, now));
-        let hour = (now, now.plus_ms(3_600_000));
+        let hour = (now, now.plus_ms(HOUR_MS));
         let an_hour = waiting.iter().flat_map(|node| cost_by_day(self.spare_price(node), hour));
         // An activation counts from its start, and not only once the pool has a spare again.
         let gpus = self.nodes.in_pool(name).map(|node| node.gpu_count).find(|gpus| *gpus > 0);
@@ -261,7 +261,7 @@ impl FleetState {
             state => !state.is_in_service(),
         };
         let unreachable = self.nodes_in_outage(pool).into_iter().map(|(node, _)| node);
-        let inactive = self.running_in(pool, self.inactive_nodes().chain(self.nodes.withheld()));
+        let inactive = self.running_in(pool, self.nodes.inactive_or_withheld());
         let inactive = inactive.filter(move |node| is_out(node));
         inactive.chain(unreachable.filter(move |node| !is_out(node)))
     }

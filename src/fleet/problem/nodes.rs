@@ -47,7 +47,7 @@ pub(super) fn problems(fleet: &FleetState, now: LogTime) -> Vec<Problem> {
             None => all.extend(protection_ending(fleet, node, now)),
         }
     }
-    for node in fleet.inactive_nodes().chain(fleet.nodes.withheld()) {
+    for node in fleet.nodes.inactive_or_withheld() {
         if let Some(problem) = returned_drain(fleet, node) {
             all.push(problem);
         } else if node.operation().is_none() && !fleet.is_leaving(node) {

@@ -127,7 +127,7 @@ impl FleetState {
         let silent = silent.filter_map(|id| self.node(id.as_str()));
         let silent = silent.filter(|node| node.spare_since.is_none());
         // A broken node may have become a spare, so spares count if the scheduler cannot use them.
-        let unusable = self.nodes.withheld().chain(self.inactive_nodes());
+        let unusable = self.nodes.inactive_or_withheld();
         let unusable = unusable.filter(|node| counts_unusable && node.unusable().is_some());
         for node in silent.chain(unusable) {
             if !node.is_gone()

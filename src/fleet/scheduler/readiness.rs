@@ -42,7 +42,8 @@ impl Node {
     }
 
     /// Returns whether the node is new, and its scheduler has not been able to use it yet.
-    pub(crate) fn is_joining(&self) -> bool {
+    #[doc(hidden)]
+    pub fn is_joining(&self) -> bool {
         self.unusable().is_some_and(|one| one.is_joining)
     }
 
@@ -139,7 +140,7 @@ impl FleetState {
 
     /// Returns whether a pool has a new machine that has not joined its scheduler yet.
     pub(crate) fn has_joining_node(&self, pool: &PoolName) -> bool {
-        self.nodes.withheld().chain(self.inactive_nodes()).any(|node| {
+        self.nodes.inactive_or_withheld().any(|node| {
             node.pool.as_ref() == Some(pool) && !self.is_leaving(node) && node.is_joining()
         })
     }

@@ -5,10 +5,8 @@ use std::sync::Arc;
 
 use crate::{
     breaker::model::BreakerTrip, node::model::Node, operation::gate::usage::PER_HOUR_PERCENT,
-    state::FleetState,
+    state::FleetState, time::HOUR_MS,
 };
-
-const HOUR_MS: u64 = 3_600_000;
 
 impl FleetState {
     pub(crate) fn domain_trips(&self) -> impl Iterator<Item = &BreakerTrip> {

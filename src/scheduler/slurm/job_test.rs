@@ -67,7 +67,8 @@ fn slurm_job_is_identified_by_its_squeue_id_and_has_no_end_time_without_a_time_l
         "array_job_id": number(5), "array_task_id": number(3), "user_name": "ann", "name": "train.sh",
         "time_limit": unlimited, "end_time": number(1_829_684_224),
     }));
-    assert_eq!(task.work(0).to_string(), "job 5_3 (ann, train.sh)");
+    let running = task.work(0);
+    assert_eq!([running.id, running.user, running.name], ["job 5_3", "ann", "train.sh"]);
     assert_eq!(task.work(0).ends_by_ms, None);
     let limited = job(json!({ "time_limit": number(5), "end_time": number(300) }));
     assert_eq!(limited.work(0).ends_by_ms, Some(300_000));

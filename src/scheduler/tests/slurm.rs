@@ -167,7 +167,7 @@ async fn real_slurm_supports_listing_cordoning_evicting_and_removal() {
         (&seen.machine_ids[..], &seen.partitions[..]),
         (&["i-17".into()][..], &["train".into()][..])
     );
-    assert!(seen.work[0].to_string().ends_with("(root, first)"), "{}", seen.work[0]);
+    assert_eq!((&*seen.work[0].user, &*seen.work[0].name), ("root", "first"));
 
     operator_drain_is_preserved(&cluster, &slurm).await;
 

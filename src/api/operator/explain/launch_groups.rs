@@ -60,7 +60,7 @@ fn cost(group: &LaunchGroup, now: LogTime) -> String {
     let (total, rate) = (dollars(launch_group_cost(group, now)), group.dollars_an_hour);
     match group.has_unknown_price {
         true => "cost unknown, because a machine has no price".to_owned(),
-        false if group.members.is_empty() => format!("about ${total:.2} so far"),
+        false if rate <= 0.0 => format!("about ${total:.2} so far"),
         false => format!("about ${total:.2} so far, at ${rate:.2} per hour"),
     }
 }

@@ -43,7 +43,7 @@ fn fail_check(store: &FleetStore) {
 #[track_caller]
 fn assert_explains(store: &FleetStore, parts: &[&str]) {
     let now = store.log_time();
-    let explained = node::explain(&store.view().fleet, "n", now).unwrap();
+    let explained = node::explain(&store.view().fleet, "n", &Default::default(), now).unwrap();
     let lines = explained.findings.iter().map(|one| format!("{}: {}", one.topic, one.text));
     let text = [explained.summary].into_iter().chain(lines).collect::<Vec<_>>().join("\n");
     for part in parts {
@@ -56,7 +56,8 @@ fn assert_explains(store: &FleetStore, parts: &[&str]) {
 async fn node_explanation_reports_missing_heartbeats_before_the_node_is_marked_lost() {
     let store = fleet();
     let later = LogTime::from_ms(store.log_time_ms() + 3_600_000);
-    let summary = node::explain(&store.view().fleet, "n", later).unwrap().summary;
+    let summary =
+        node::explain(&store.view().fleet, "n", &Default::default(), later).unwrap().summary;
     assert!(summary.starts_with("silent: heartbeat overdue, but not marked lost"), "{summary}");
 }
 

@@ -44,7 +44,7 @@ pub(crate) async fn explain(
         "pool" => {
             explain_pool(fleet, id, &call.api.autoscalers, &call.api.liveness, call.api.store.now())
         }
-        "node" => node::explain(fleet, id, now),
+        "node" => node::explain(fleet, id, &call.api.liveness, now),
         "instance" => instance::explain(fleet, id, now),
         "job" => job::explain(fleet, id, now),
         _ => Err(Status::invalid_argument(format!(

@@ -17,20 +17,22 @@ const IN_OUTAGE: &str = "unreachable together with other nodes of its switch or 
 pub(super) fn explain(
     fleet: &FleetState,
     id: &str,
+    heartbeats: &navarch_store::liveness::Liveness,
     now: LogTime,
 ) -> Result<ExplainResponse, Status> {
     let node = fleet.node(id).ok_or_else(|| unknown_node(id))?;
-    let status = match (fleet.node_state(node, is_overdue(fleet, node, now)), node.administrative) {
+    let is_overdue = heartbeats.is_overdue(fleet, node, now);
+    let status = match (fleet.node_state(node, is_overdue), node.administrative) {
         (state, drain @ SchedulingState::Draining(_)) if state.is_failed() => {
             format!("{state} ({drain})")
         }
         (state, _) => state.to_string(),
     };
-    let why = why(fleet, node, now);
+    let why = why(fleet, node, is_overdue, now);
     let mut findings = vec![
         finding("administrative", administrative(node, now)),
         finding("health", health(fleet, node, now)),
-        finding("liveness", liveness(fleet, node, now)),
+        finding("liveness", liveness(fleet, node, is_overdue, now)),
     ];
     if let Some(word) = &node.scheduler {
         let held = (!word.cordoned_by_others.is_empty())
@@ -81,7 +83,7 @@ fn mode(fleet: &FleetState, node: &Node) -> Vec<Finding> {
 
 /// Returns the main reason for a node's status. Even a schedulable node may have a problem to
 /// report.
-fn why(fleet: &FleetState, node: &Node, now: LogTime) -> String {
+fn why(fleet: &FleetState, node: &Node, is_overdue: bool, now: LogTime) -> String {
     let is_active = node.status() == NodeStatus::Active;
     let remark = || {
         let operation = node.operation().map(|one| format!("operation {}: {}", one.id, one.reason));
@@ -92,8 +94,8 @@ fn why(fleet: &FleetState, node: &Node, now: LogTime) -> String {
             format!("{overridden}{}: {}", one.class, one.message)
         });
         let outage = fleet.is_in_outage(node).then(|| IN_OUTAGE.to_owned());
-        let is_unjudged = fleet.stopped_by(node, now).is_some() || is_overdue(fleet, node, now);
-        let unjudged = is_unjudged.then(|| liveness(fleet, node, now));
+        let is_unjudged = fleet.stopped_by(node, now).is_some() || is_overdue;
+        let unjudged = is_unjudged.then(|| liveness(fleet, node, is_overdue, now));
         outage.or(operation).or(condition).or(hold).or(unjudged).or_else(|| coverage::summary(node))
     };
     is_active.then(remark).flatten().unwrap_or_else(|| {
@@ -217,12 +219,7 @@ fn history(fleet: &FleetState, node: &Node, now: LogTime) -> Option<Finding> {
     ))
 }
 
-fn is_overdue(fleet: &FleetState, node: &Node, now: LogTime) -> bool {
-    let seen = fleet.last_seen(node.number).map_or(node.registered_at, |seen| seen.at);
-    navarch_store::silence::is_silent(fleet, node, seen, now)
-}
-
-fn liveness(fleet: &FleetState, node: &Node, now: LogTime) -> String {
+fn liveness(fleet: &FleetState, node: &Node, is_overdue: bool, now: LogTime) -> String {
     let seen = fleet.last_seen(node.number).map(|seen| when(seen.at, now));
     let seen = seen
         .map_or("no heartbeat recorded".to_owned(), |ago| format!("last recorded heartbeat {ago}"));
@@ -232,7 +229,7 @@ fn liveness(fleet: &FleetState, node: &Node, now: LogTime) -> String {
         Liveness::Beating if fleet.stopped_by(node, now).is_some() => {
             format!("heartbeat timeout suspended while a circuit breaker is open; {seen}")
         }
-        Liveness::Beating if is_overdue(fleet, node, now) => {
+        Liveness::Beating if is_overdue => {
             format!("heartbeat overdue, but not marked lost yet; {seen}")
         }
         Liveness::Beating if fleet.last_seen(node.number).is_none() => seen,

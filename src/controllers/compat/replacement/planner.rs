@@ -1,8 +1,8 @@
 use std::sync::Arc;
 
 use navarch_fleet::{
-    BreakerKey, Drain, FleetState, Instance, InstanceState, LogTime, Node, Repair, RepairAction,
-    RepairStep, SchedulingState,
+    BreakerKey, Drain, FleetState, HOUR_MS, Instance, InstanceState, LogTime, Node, Repair,
+    RepairAction, RepairStep, SchedulingState,
 };
 use navarch_proto::fleet::{
     HoldReplacement, KeepInstance, PoolSpec, RequestInstance, proposal::Kind,
@@ -25,7 +25,6 @@ const AT_ONCE_PERCENT: u32 = 20;
 /// Default percentage of a pool's target that may be replaced per hour. At least one machine always
 /// may.
 const PER_HOUR_PERCENT: u32 = 10;
-const HOUR_MS: u64 = 3_600_000;
 
 /// Plans the next replacement steps for all pools, and records why any replacements are on hold.
 pub(crate) struct ReplacementPlanner<'a, 's, N> {

@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use navarch_fleet::{EventKind, FleetState, Problem, ProblemKind};
+use navarch_fleet::{EventKind, FleetState, HOUR_MS, Problem, ProblemKind};
 use navarch_proto::{api::FleetEvent, timestamp::to_unix_ms};
 use navarch_store::liveness::Liveness;
 
@@ -16,7 +16,6 @@ const HELD_ABOVE_PERCENT: usize = 10;
 /// How many orphaned machines without heartbeats may still be terminated per provider and hour
 /// while the rest await an operator's approval.
 const PER_HOUR: usize = 3;
-const HOUR_MS: u64 = 3_600_000;
 
 /// Returns whether `orphans` out of `listed` machines are too many to terminate automatically.
 pub(super) fn are_too_many(orphans: usize, listed: usize) -> bool {

@@ -20,10 +20,9 @@ use crate::{
     provider::model::Backoff,
     state::FleetState,
     text::stored,
+    time::HOUR_MS,
     wording::wording,
 };
-
-const HOUR_MS: u64 = 3_600_000;
 
 /// Marks an instance as failed. Its machine, if any, is terminated later. Trying another provider
 /// or region takes a separate launch request.

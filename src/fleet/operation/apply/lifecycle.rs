@@ -5,6 +5,7 @@ use std::{mem::discriminant, sync::Arc};
 
 use super::{holds, operations, results};
 use crate::{
+    compat::feature::Feature,
     event::{Context, Event, EventKind, Subject},
     health::model::verdict_word,
     instance::apply::keep_instance,
@@ -125,7 +126,8 @@ pub(crate) fn settle_from(
         && (node.operator_hold().is_some() || node.operation().is_some_and(is_taken))
     {
         state.end_spare(&node);
-        state.nodes.update(id, |record| record.spare_before_drain = node.operator_hold().is_none());
+        let returns = state.supports(Feature::Serving) || node.operator_hold().is_none();
+        state.nodes.update(id, |record| record.spare_before_drain = returns);
     }
     if let Some(one) = state.restriction(&node).filter(|_| state.mode_of(&node) == Mode::Observe) {
         if note.kind.is_none() {

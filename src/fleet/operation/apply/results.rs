@@ -8,6 +8,7 @@ use super::{
     hand_overs,
     lifecycle::{edit, edit_operation},
     operations::event,
+    step_commands::has_given_up_early,
 };
 use crate::{
     compat::feature::Feature,
@@ -63,17 +64,25 @@ impl CommandEnd<'_> {
         }
     }
 
-    /// Returns whether the agent reported a reboot as done only because the boot ID in the command
-    /// was outdated. A node that has rebooted since the restore would have registered again.
-    fn has_outdated_boot_id(&self, state: &FleetState, node: &Node) -> bool {
-        self.state == CommandState::Succeeded
-            && node.operation().and_then(Operation::step) == Some(Step::Reboot)
-            && node.registered_at.as_ms() < state.restored_ms
+    /// Returns why a command that the agent reported as done has not had its effect.
+    fn void_success(&self, state: &FleetState, node: &Node) -> Option<&'static str> {
+        match node.operation().and_then(Operation::step)? {
+            _ if self.state != CommandState::Succeeded => None,
+            // A node that has rebooted since the restore would have registered again.
+            Step::Reboot if node.registered_at.as_ms() < state.restored_ms => Some(
+                "the agent did not reboot, because the restored snapshot has an earlier boot ID \
+                 for the node; restart the agent, so that it registers again",
+            ),
+            Step::AwaitIdle if has_given_up_early(state, node, self.command) => {
+                Some("the agent stopped waiting at a deadline that has since been postponed")
+            }
+            _ => None,
+        }
     }
 
     /// Returns the step's result, or `None` if the step could not run.
     fn result(&self, state: &FleetState, node: &Node) -> Option<StepResult> {
-        let operation = node.operation().filter(|_| !self.has_outdated_boot_id(state, node))?;
+        let operation = node.operation().filter(|_| self.void_success(state, node).is_none())?;
         let was_delivered = self.command.state == CommandState::Delivered;
         // A command timeout fails the step only if the machine went down and did not come back.
         let stays_down = match operation.step()? {
@@ -136,12 +145,10 @@ impl CommandEnd<'_> {
                 conclude(state, context, node, StepResult::Succeeded, "")
             }
             Some(result) => conclude(state, context, node, result, error),
-            None if self.has_outdated_boot_id(state, node) => {
-                let error = "the agent did not reboot, because the restored snapshot has an earlier \
-                             boot ID for the node; restart the agent, so that it registers again";
+            None => {
+                let error = self.void_success(state, node).unwrap_or(error);
                 postpone(state, context, node, error, 0);
             }
-            None => postpone(state, context, node, error, 0),
         }
     }
 }

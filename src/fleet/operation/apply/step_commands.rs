@@ -10,7 +10,7 @@ use crate::{
     compat::{self, feature::Feature},
     event::Context,
     ids::CommandId,
-    node::{apply::queue_command, model::Node},
+    node::{apply::queue_command, command::NodeCommand, model::Node},
     operation::{
         gate::Permit,
         model::{Operation, Step},
@@ -85,6 +85,16 @@ fn left_ms(state: &FleetState, node: &Node, witness: Witness, now: LogTime) -> O
     }
     let drain = node.operation()?.drain?;
     Some(drain.deadline?.as_ms().saturating_sub(drain.suspended_at.unwrap_or(now).as_ms()))
+}
+
+/// Returns whether the time that a command gave the node's work is over, but the drain's is not. A
+/// pause stops only the drain's countdown.
+pub(super) fn has_given_up_early(state: &FleetState, node: &Node, command: &NodeCommand) -> bool {
+    let now = state.log_time();
+    let seconds = command.parameters.get("idle_seconds").and_then(|text| text.parse::<u64>().ok());
+    state.supports(Feature::Occupancy)
+        && seconds.is_some_and(|seconds| command.issued_at.plus_ms(seconds * 1_000) <= now)
+        && left_ms(state, node, Witness::Unspecified, now) >= Some(1_000)
 }
 
 fn details(state: &FleetState, node: &Node, step: Step, witness: Witness, now: LogTime) -> Details {

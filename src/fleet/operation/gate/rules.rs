@@ -213,11 +213,14 @@ impl Request<'_> {
             Cause::Interruption if !self.is_near() => usage.at_once,
             _ => return None,
         };
+        let mut hourly =
+            "disruption budget reached: too many replacements in the last hour".to_owned();
+        if self.fleet.supports(Feature::Problems) {
+            hourly +=
+                ", counting each repair in progress as one; see `health.replace_per_hour_percent`";
+        }
         objection(at_once == 0, "disruption budget reached: too many machines are unavailable")
-            .or_else(|| {
-                let reason = "disruption budget reached: too many replacements in the last hour";
-                objection(usage.per_hour == 0, reason)
-            })
+            .or((usage.per_hour == 0).then_some((hourly, None)))
     }
 
     fn needed(&self) -> Option<Objection> {

@@ -4,14 +4,13 @@ use crate::{
     operation::model::{Cause, Operation, OperationState, Step},
     pool::model::Pool,
     state::FleetState,
-    time::LogTime,
+    time::{HOUR_MS, LogTime},
 };
 
 /// Default percentage of a pool's target that may be out of service concurrently.
 const AT_ONCE_PERCENT: u32 = 20;
 /// Default percentage of a pool's target that may be replaced per hour.
 pub(crate) const PER_HOUR_PERCENT: u32 = 10;
-const HOUR_MS: u64 = 3_600_000;
 
 /// What is left of a pool's disruption budget. Each limit is at least one machine.
 #[derive(Clone, Copy, Debug)]
@@ -20,6 +19,7 @@ pub(super) struct Usage {
     /// How many more lost machines may be handled concurrently. They are already down, so only
     /// other lost machines count against this limit.
     pub(super) lost_at_once: usize,
+    /// A repair in progress counts, because no limit stops it from becoming a replacement.
     pub(super) per_hour: usize,
     /// How many more machines may be waiting for their owner. Hand-overs are counted apart from
     /// repairs, so that a slow owner does not stop those.

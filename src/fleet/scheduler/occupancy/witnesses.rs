@@ -13,7 +13,7 @@ pub const GPU_PROCESSES_LABEL: &str = "navarch.gpu-processes";
 /// How long a witness's answer shows that a node is free, in milliseconds.
 pub const FRESH_MS: u64 = 10_000;
 /// After this time without GPU utilization, a scale-down does not count a process as work.
-pub const IDLE_AFTER_SECONDS: u64 = 600;
+const IDLE_AFTER_SECONDS: u64 = 600;
 
 /// Whether a node has work.
 #[derive(Clone, Debug, PartialEq)]
@@ -161,6 +161,12 @@ impl FleetState {
             && node.metadata().labels.contains_key(GPU_PROCESSES_LABEL)
     }
 
+    /// Returns whether a scale-down may end the node's GPU processes because they have long been idle.
+    #[doc(hidden)]
+    pub fn are_processes_idle(&self, node: &Node, report: &GpuProcesses) -> bool {
+        report.idle_seconds >= IDLE_AFTER_SECONDS && !self.has_workload_system(node)
+    }
+
     /// Returns whether the leader needs recent reports of the node's GPU processes.
     #[doc(hidden)]
     pub fn asks_agent(&self, node: &Node) -> bool {
@@ -213,7 +219,7 @@ impl FleetState {
         let Some((report, at)) = &agent.report else { return unknown(pending) };
         let is_removal = node.operation().is_some_and(|one| one.cause == Cause::ScaleDown)
             && node.operator_hold().is_none_or(|hold| hold.drain.is_none());
-        let is_idle = is_removal && !has_system && report.idle_seconds >= IDLE_AFTER_SECONDS;
+        let is_idle = is_removal && self.are_processes_idle(node, report);
         if report.in_use && !is_idle {
             Some((Occupancy::Busy(jobs(&report.processes)), *at))
         } else if !node.is_fresh(*at, *at, now) {

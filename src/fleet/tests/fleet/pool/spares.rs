@@ -199,13 +199,15 @@ fn repaired_node_becomes_a_spare_node_after_a_spare_node_has_replaced_it() {
 }
 
 #[test]
-fn spare_node_remains_in_reserve_when_its_drain_is_canceled_below_feature_level_2() {
+fn spare_node_remains_in_reserve_when_its_drain_is_canceled() {
     let node_id = "m2".to_owned();
     let drain = |for_verdict| {
         Kind::DrainNode(DrainNode { node_id: node_id.clone(), for_verdict, ..Default::default() })
     };
-    for end in ["refused", "uncordoned", "cleared"] {
-        let mut fleet = fleet(1);
+    for (level, end) in
+        [(1, "refused"), (1, "uncordoned"), (1, "cleared"), (3, "refused"), (3, "uncordoned")]
+    {
+        let mut fleet = fleet(level);
         if end == "cleared" {
             fleet.accept(fail("m2"));
         }
@@ -225,7 +227,7 @@ fn spare_node_remains_in_reserve_when_its_drain_is_canceled_below_feature_level_
                 ..Default::default()
             }),
         });
-        assert!(fleet.state.node("m2").unwrap().is_ready_spare(), "{end}");
+        assert!(fleet.state.node("m2").unwrap().is_ready_spare(), "{end} at level {level}");
     }
 }
 
