@@ -70,7 +70,6 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("identity", &["config", "outbound"]),
     ("notify", &["config", "outbound", "scheduler"]),
     ("provider", &["config", "outbound", "agent-protocol"]),
-    ("agent-protocol", &[]),
     ("rollout", &["config", "provider"]),
     ("scaling", &["config", "outbound", "store"]),
     (
@@ -117,8 +116,9 @@ const BASE: [&str; 3] = ["fleet", "host", "proto"];
 /// For each low-level crate that may not use all of [`BASE`], the complete list of allowed
 /// dependencies.
 const ALLOWED_AT_THE_BOTTOM: &[(&str, &[&str])] = &[
+    ("agent-protocol", &["proto"]),
     ("cluster", &["host", "proto"]),
-    ("fleet", &["proto"]),
+    ("fleet", &["agent-protocol", "proto"]),
     ("fuzz", &["host"]),
     ("host", &[]),
     ("nvml-fabric", &[]),

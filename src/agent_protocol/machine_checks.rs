@@ -3,6 +3,8 @@
 
 use navarch_proto::api::{HealthCheckResult, HealthStatus, MachineChecks};
 
+use self::Origin::{Either, Hardware, Software};
+
 /// The key in a check result's details that names the component. Every machine check sets it.
 pub const COMPONENT: &str = "component";
 /// The key in a check result's details that names the repair action.
@@ -81,72 +83,108 @@ const fn counter(action: Action, limit: u32, window_ms: u64) -> Rule {
 /// The default settings of a custom check.
 const CUSTOM: Rule = state(Action::Hold, 0, 0);
 
-/// The built-in checks and their default settings.
-pub const BUILT_IN: &[(&str, Rule)] = &[
-    ("port-down", state(Action::Reboot, 0, 4 * MINUTE)),
-    ("port-missing", state(Action::Reboot, 0, 10 * SECOND)),
-    ("port-rate", state(Action::Reboot, 0, MINUTE)),
-    ("port-downed", counter(Action::Warn, 0, DAY)),
-    ("port-flaps", counter(Action::Replace, 1, 5 * MINUTE)),
-    ("port-flaps-daily", counter(Action::Replace, 4, DAY)),
-    ("port-symbol-errors", counter(Action::Warn, 120, HOUR)),
-    ("port-link-errors", counter(Action::Warn, 0, DAY)),
-    ("port-recoveries", counter(Action::Warn, 5, MINUTE)),
-    ("port-receive-errors", counter(Action::Warn, 600, MINUTE)),
-    ("port-gid", state(Action::Hold, 50 * SECOND, 0)),
-    ("port-ipoib", state(Action::Warn, 50 * SECOND, 0)),
-    ("efa-errors", counter(Action::Warn, 160, MINUTE)),
-    ("card-fault", state(Action::Reboot, 0, MINUTE)),
-    ("card-warning", state(Action::Warn, 0, 0)),
-    ("nvlink-down", state(Action::ResetGpu, 0, MINUTE)),
-    ("nvlink-fabric", state(Action::Reboot, 0, MINUTE)),
-    ("nvlink-degraded", state(Action::Warn, 0, 0)),
-    ("nvlink-errors", counter(Action::Warn, 600, MINUTE)),
-    ("nvlink-recoveries", counter(Action::Warn, 0, HOUR)),
-    ("gpu-sram", state(Action::Hold, 0, 0)),
-    ("gpu-slowdown", counter(Action::Warn, 359, 10 * MINUTE)),
-    ("pcie-width", state(Action::Reboot, 50 * SECOND, 0)),
-    ("pcie-speed", state(Action::Warn, 50 * SECOND, 0)),
-    ("pcie-fatal", counter(Action::Reboot, 0, DAY)),
-    ("pcie-bridge-fatal", counter(Action::Hold, 0, DAY)),
-    ("pcie-errors", counter(Action::Warn, 99, HOUR)),
-    ("memory-uncorrectable", counter(Action::Replace, 0, DAY)),
-    ("memory-correctable", counter(Action::Warn, 9, DAY)),
-    ("memory-warning", counter(Action::Warn, 0, DAY)),
-    ("nvme-down", state(Action::Reboot, 2 * MINUTE, 0)),
-    ("nvme-missing", state(Action::Reboot, 0, 10 * SECOND)),
-    ("kernel-log-error", state(Action::Hold, 0, 0)),
-    ("kernel-log-warning", state(Action::Warn, 0, 0)),
-    ("read-only", state(Action::Reboot, 0, MINUTE)),
-    ("mount-missing", state(Action::Hold, 0, 0)),
-    ("mount-hung", state(Action::Hold, 30 * SECOND, 0)),
-    ("disk-full", Rule { limit: Some(98), ..state(Action::Hold, 0, 0) }),
-    ("fan-fault", state(Action::Warn, 0, 0)),
-    ("power-supply-fault", state(Action::Warn, 0, 0)),
-    ("redundancy-lost", state(Action::Warn, 0, 0)),
-    ("version", state(Action::Hold, 0, 0)),
-    ("clock", Rule { limit: Some(5), ..state(Action::Warn, 0, 0) }),
+/// Where the problems that a check finds come from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Origin {
+    /// The hardware, even if the check only holds the node.
+    Hardware,
+    /// The software, whichever action the check has.
+    Software,
+    /// The hardware if the problem calls for a repair, as with a custom check.
+    Either,
+}
+
+/// A built-in check.
+#[derive(Clone, Copy, Debug)]
+pub struct BuiltIn {
+    /// The name in the configuration and in results.
+    pub name: &'static str,
+    /// Decides the class of incidents in apply, so a change needs a new feature level.
+    pub origin: Origin,
+    /// The default settings.
+    pub rule: Rule,
+    is_reserved: bool,
+}
+
+/// Defines a check whose name no custom check may have. A new check cannot be reserved, because an
+/// upgraded agent with such a custom check would not start.
+const fn reserved(name: &'static str, origin: Origin, rule: Rule) -> BuiltIn {
+    BuiltIn { name, origin, rule, is_reserved: true }
+}
+
+/// Defines a check that a custom check with the same name replaces.
+const fn replaceable(name: &'static str, origin: Origin, rule: Rule) -> BuiltIn {
+    BuiltIn { name, origin, rule, is_reserved: false }
+}
+
+/// The agent's checks of its GPUs, which have reserved names and no settings.
+const GPU_CHECKS: [&str; 4] = ["boot", "nvml", "xid", "gpu-driver"];
+
+/// The built-in checks.
+pub const BUILT_IN: &[BuiltIn] = &[
+    reserved("port-down", Either, state(Action::Reboot, 0, 4 * MINUTE)),
+    reserved("port-missing", Either, state(Action::Reboot, 0, 10 * SECOND)),
+    reserved("port-rate", Either, state(Action::Reboot, 0, MINUTE)),
+    reserved("port-downed", Either, counter(Action::Warn, 0, DAY)),
+    reserved("port-flaps", Either, counter(Action::Replace, 1, 5 * MINUTE)),
+    reserved("port-flaps-daily", Either, counter(Action::Replace, 4, DAY)),
+    reserved("port-symbol-errors", Either, counter(Action::Warn, 120, HOUR)),
+    reserved("port-link-errors", Either, counter(Action::Warn, 0, DAY)),
+    reserved("port-recoveries", Either, counter(Action::Warn, 5, MINUTE)),
+    reserved("port-receive-errors", Either, counter(Action::Warn, 600, MINUTE)),
+    replaceable("port-gid", Either, state(Action::Hold, 50 * SECOND, 0)),
+    replaceable("port-ipoib", Either, state(Action::Warn, 50 * SECOND, 0)),
+    reserved("efa-errors", Either, counter(Action::Warn, 160, MINUTE)),
+    reserved("card-fault", Either, state(Action::Reboot, 0, MINUTE)),
+    reserved("card-warning", Either, state(Action::Warn, 0, 0)),
+    reserved("nvlink-down", Either, state(Action::ResetGpu, 0, MINUTE)),
+    reserved("nvlink-fabric", Either, state(Action::Reboot, 0, MINUTE)),
+    reserved("nvlink-degraded", Either, state(Action::Warn, 0, 0)),
+    replaceable("nvlink-errors", Either, counter(Action::Warn, 600, MINUTE)),
+    replaceable("nvlink-recoveries", Either, counter(Action::Warn, 0, HOUR)),
+    replaceable("gpu-sram", Hardware, state(Action::Hold, 0, 0)),
+    reserved("gpu-slowdown", Either, counter(Action::Warn, 359, 10 * MINUTE)),
+    reserved("pcie-width", Hardware, state(Action::Reboot, 50 * SECOND, 0)),
+    reserved("pcie-speed", Either, state(Action::Warn, 50 * SECOND, 0)),
+    reserved("pcie-fatal", Either, counter(Action::Reboot, 0, DAY)),
+    replaceable("pcie-bridge-fatal", Hardware, counter(Action::Hold, 0, DAY)),
+    reserved("pcie-errors", Either, counter(Action::Warn, 99, HOUR)),
+    reserved("memory-uncorrectable", Either, counter(Action::Replace, 0, DAY)),
+    reserved("memory-correctable", Either, counter(Action::Warn, 9, DAY)),
+    reserved("memory-warning", Either, counter(Action::Warn, 0, DAY)),
+    reserved("nvme-down", Either, state(Action::Reboot, 2 * MINUTE, 0)),
+    reserved("nvme-missing", Either, state(Action::Reboot, 0, 10 * SECOND)),
+    replaceable("kernel-log-error", Hardware, state(Action::Hold, 0, 0)),
+    replaceable("kernel-log-warning", Either, state(Action::Warn, 0, 0)),
+    reserved("read-only", Either, state(Action::Reboot, 0, MINUTE)),
+    reserved("mount-missing", Software, state(Action::Hold, 0, 0)),
+    reserved("mount-hung", Software, state(Action::Hold, 30 * SECOND, 0)),
+    reserved("disk-full", Software, Rule { limit: Some(98), ..state(Action::Hold, 0, 0) }),
+    replaceable("fan-fault", Hardware, state(Action::Warn, 0, 0)),
+    replaceable("power-supply-fault", Hardware, state(Action::Warn, 0, 0)),
+    replaceable("redundancy-lost", Hardware, state(Action::Warn, 0, 0)),
+    reserved("version", Software, state(Action::Hold, 0, 0)),
+    reserved("clock", Software, Rule { limit: Some(5), ..state(Action::Warn, 0, 0) }),
 ];
 
 /// Returns the names of the built-in checks.
 pub fn built_in_names() -> Vec<&'static str> {
-    BUILT_IN.iter().map(|(name, _)| *name).collect()
+    BUILT_IN.iter().map(|check| check.name).collect()
 }
 
 /// Returns the default settings of a built-in check.
 pub fn built_in(name: &str) -> Option<Rule> {
-    BUILT_IN.iter().find(|(known, _)| *known == name).map(|(_, rule)| *rule)
+    find(name).map(|check| check.rule)
 }
 
-/// The names that no custom check may have. This list cannot grow, because an upgraded agent would
-/// not start. A custom check with the name of any other built-in check replaces that check.
-const RESERVED: &str = "\
-    boot nvml xid gpu-driver port-down port-missing port-rate port-downed port-flaps \
-    port-flaps-daily port-symbol-errors port-link-errors port-recoveries port-receive-errors \
-    efa-errors card-fault card-warning nvlink-down nvlink-fabric nvlink-degraded gpu-slowdown \
-    pcie-width pcie-speed pcie-fatal pcie-errors memory-uncorrectable memory-correctable \
-    memory-warning nvme-down nvme-missing read-only mount-missing mount-hung disk-full version \
-    clock";
+/// Returns where the problems of a built-in or custom check come from.
+pub fn origin(name: &str) -> Origin {
+    find(name).map_or(Either, |check| check.origin)
+}
+
+fn find(name: &str) -> Option<&'static BuiltIn> {
+    BUILT_IN.iter().find(|check| check.name == name)
+}
 
 /// Checks the name of a custom check.
 ///
@@ -154,7 +192,7 @@ const RESERVED: &str = "\
 /// Returns what is wrong with the name, and the remedy.
 pub fn check_custom_name(name: &str) -> Result<(), String> {
     let is_allowed = |one: char| one.is_ascii_alphanumeric() || "-_.".contains(one);
-    if RESERVED.split(' ').any(|reserved| reserved == name) {
+    if GPU_CHECKS.contains(&name) || find(name).is_some_and(|check| check.is_reserved) {
         return Err(format!("{name:?} is a built-in check; choose another name"));
     }
     match (1..=63).contains(&name.len()) && name.chars().all(is_allowed) {

@@ -15,6 +15,7 @@ const HABANA: u32 = 0x1da3;
 const VGA: u32 = 0x0300;
 const CONTROLLER_3D: u32 = 0x0302;
 const OTHER_DISPLAY: u32 = 0x0380;
+const GRAPHICS: [u32; 3] = [VGA, CONTROLLER_3D, OTHER_DISPLAY];
 const ACCELERATOR: u32 = 0x1200;
 
 /// The address of Intel's integrated graphics, without the function number.
@@ -59,9 +60,7 @@ impl BusGpus {
     fn counter_of(&mut self, device: &Path) -> Option<&mut usize> {
         let class = number(device, "class")? >> 8;
         self.is_visible = true;
-        if ![VGA, CONTROLLER_3D, OTHER_DISPLAY, ACCELERATOR].contains(&class)
-            || device.join("physfn").exists()
-        {
+        if !(GRAPHICS.contains(&class) || class == ACCELERATOR) || device.join("physfn").exists() {
             return None;
         }
         let driver = fs::read_link(device.join("driver")).unwrap_or_default();
@@ -113,6 +112,12 @@ impl BusGpus {
         let count: usize = kinds.iter().map(|(count, _)| count).sum();
         (count > 0).then_some(UnreadGpus { count, reason })
     }
+}
+
+/// Returns whether the PCI device with this sysfs directory is a GPU of NVIDIA.
+pub(crate) fn is_nvidia_gpu(device: &Path) -> bool {
+    number(device, "vendor") == Some(NVIDIA)
+        && number(device, "class").is_some_and(|class| GRAPHICS.contains(&(class >> 8)))
 }
 
 fn number(device: &Path, file: &str) -> Option<u32> {

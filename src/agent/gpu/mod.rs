@@ -39,6 +39,7 @@ use std::{path::PathBuf, sync::Arc};
 
 use navarch_host::{Clock, Spawner};
 
+pub(super) use bus::is_nvidia_gpu;
 pub(super) use counters::Counters;
 #[allow(deprecated, reason = "released name")]
 pub use events::GpuNews;

@@ -8,6 +8,7 @@ use super::{
     mount_table::Mount,
     scan::{DAY_MS, MACHINE, Scan},
 };
+use crate::gpu::is_nvidia_gpu;
 
 const UNTIL_REBOOT: u64 = u64::MAX;
 const MAX_QUOTED_BYTES: usize = 200;
@@ -111,11 +112,7 @@ fn read_pcie(scan: &mut Scan<'_>, sys: &Path, message: Message<'_>) {
     let Some(address) = address else { return };
     let (part, device) = ((address, address), sys.join("bus/pci/devices").join(address));
     let is_card = scan.memory.ports.keys().any(|port| port.starts_with(address));
-    let mut has = |file: &str, start: &str| {
-        scan.files.text(&device.join(file)).is_ok_and(|text| text.starts_with(start))
-    };
-    let is_gpu = message.name_after("nvidia ") == Some(address)
-        || (has("vendor", "0x10de") && has("class", "0x03"));
+    let is_gpu = message.name_after("nvidia ") == Some(address) || is_nvidia_gpu(&device);
     match is_card || is_gpu {
         true => scan.keep(ERROR, part, message.quoted(), UNTIL_REBOOT),
         false => scan.keep(WARNING, part, message.quoted(), DAY_MS),

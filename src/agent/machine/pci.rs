@@ -15,7 +15,7 @@ use super::{
     pci_links::{self, Kind, Link},
     scan::Scan,
 };
-use crate::gpu::{GpuLinks, PciAddress};
+use crate::gpu::{GpuLinks, PciAddress, is_nvidia_gpu};
 
 pub(super) const SOURCE: Source = Source {
     name: "pcie",
@@ -85,7 +85,7 @@ impl Devices {
     /// Returns the link of a GPU, of a card in use or of a local drive.
     fn link(
         &mut self,
-        scan: &mut Scan<'_>,
+        scan: &Scan<'_>,
         bus: &Path,
         address: String,
         cards: &[Card],
@@ -96,10 +96,7 @@ impl Devices {
             gpu.address.parse::<PciAddress>().is_ok_and(|one| Ok(one) == address.parse())
         };
         let gpu = gpus.iter().find(is_same).filter(|_| address.ends_with(".0"));
-        let is_gpu = *self.0.entry(address.clone()).or_insert_with(|| {
-            scan.files.text(&path.join("vendor")).is_ok_and(|vendor| vendor == "0x10de")
-                && scan.files.text(&path.join("class")).is_ok_and(|class| class.starts_with("0x03"))
-        });
+        let is_gpu = *self.0.entry(address.clone()).or_insert_with(|| is_nvidia_gpu(&path));
         let is_used = |card: &&Card| {
             let has_worked = |number: &String| scan.memory.ports.contains_key(&card.port(number).0);
             card.address == address && card.ports.iter().any(has_worked)

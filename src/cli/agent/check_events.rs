@@ -9,6 +9,9 @@ use navarch_proto::api::{HealthCheckResult, HealthEvent, HealthStatus, ReportHea
 
 /// Returns one result for each distinct problem, named after its rule.
 pub(super) fn results(report: &MachineReport) -> Result<Vec<HealthCheckResult>, String> {
+    if report.events.is_empty() && report.earlier_events.is_empty() {
+        return Ok(Vec::new());
+    }
     let policy = Policy::compile("", 0).map_err(|error| error.to_string())?;
     let mut results = Vec::new();
     for event in &report.events {

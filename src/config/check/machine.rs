@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 
 use navarch_agent_protocol::machine_checks::{
-    Action, BUILT_IN, MAX_CUSTOM_CHECKS, Rule, built_in, built_in_names, check_custom_name,
+    Action, BUILT_IN, BuiltIn, MAX_CUSTOM_CHECKS, Rule, built_in, built_in_names, check_custom_name,
 };
 use navarch_proto::api::{MachineCheckSettings, MachineChecks, MachineExpectations};
 
@@ -126,9 +126,9 @@ fn checks(kind: &str, block: &'static Block<MachineCheckSettings>) -> Key<Checks
 
 fn read_built_in(health: &Section<'_>, key: &str, all: &mut Checks) {
     let Some(block) = health.section(key, &built_in_names()) else { return };
-    for &(name, default) in BUILT_IN {
+    for &BuiltIn { name, rule, .. } in BUILT_IN {
         let Some(check) = CHECK.open(&block, name) else { continue };
-        reject_unused(&check, name, default);
+        reject_unused(&check, name, rule);
         all.insert(name.to_owned(), CHECK.read(&check));
     }
 }

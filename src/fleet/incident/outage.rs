@@ -1,5 +1,6 @@
 //! Decides whether a node is out of service, and why.
 
+use navarch_agent_protocol::machine_checks::{self, JOIN_SCRIPT, Origin};
 use navarch_proto::{
     api::{HealthEventType, Incident},
     fleet::{FailureKind, MachineActivity},
@@ -24,27 +25,6 @@ use crate::{
 /// The XIDs that NVIDIA's Kubernetes device plugin skips as application errors
 /// (`internal/rm/health.go`).
 const APPLICATION_XIDS: [u32; 6] = [13, 31, 43, 45, 68, 109];
-/// The checks that find no hardware fault, whichever action is configured for them.
-const SOFTWARE_CHECKS: [&str; 8] = [
-    GPU_DRIVER_CHECK,
-    SCHEDULER_RULE,
-    "join-script",
-    "disk-full",
-    "mount-missing",
-    "mount-hung",
-    "version",
-    "clock",
-];
-/// The checks that find a hardware fault, even if they only hold the node.
-const HARDWARE_CHECKS: [&str; 7] = [
-    "fan-fault",
-    "gpu-sram",
-    "kernel-log-error",
-    "pcie-bridge-fatal",
-    "pcie-width",
-    "power-supply-fault",
-    "redundancy-lost",
-];
 const MAX_NAME_BYTES: usize = 64;
 
 /// The reason that a node is out of service now.
@@ -82,12 +62,16 @@ pub(super) fn xid(condition: &Condition) -> u32 {
 }
 
 fn class_of(condition: &Condition, is_maintained: bool) -> IncidentClass {
+    let origin = match &*condition.rule {
+        GPU_DRIVER_CHECK | SCHEDULER_RULE | JOIN_SCRIPT => Origin::Software,
+        check => machine_checks::origin(check),
+    };
     match condition.class {
         ConditionClass::Interruption => IncidentClass::Interruption,
         // Work on a machine makes its checks fail, for example when a cable is unplugged.
         _ if is_maintained && condition.event.is_none() => IncidentClass::Maintenance,
-        _ if SOFTWARE_CHECKS.contains(&&*condition.rule) => IncidentClass::Software,
-        _ if HARDWARE_CHECKS.contains(&&*condition.rule) => IncidentClass::Hardware,
+        _ if origin == Origin::Software => IncidentClass::Software,
+        _ if origin == Origin::Hardware => IncidentClass::Hardware,
         _ if APPLICATION_XIDS.contains(&xid(condition)) => IncidentClass::Application,
         _ if condition.may_be_fault() || condition.is_wrong_values() => IncidentClass::Hardware,
         _ => IncidentClass::Software,
