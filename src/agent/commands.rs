@@ -73,16 +73,18 @@ async fn execute_all(
         if is_repair {
             shared.check_requests.hold_for_repair().await;
         }
+        // The control plane trusts the driver version of any registration after the result, and of
+        // no earlier one, so the flag is set on both sides of the acknowledgment.
+        let may_change_driver =
+            rollout::is_program(&command) && !repair::has(&command, "then_reboot", "true");
+        shared.may_have_new_driver.fetch_or(may_change_driver, Ordering::Release);
         let acknowledged = acknowledge(shared, &command, outcome).await;
         // Report the node's health after a repair even if the acknowledgment returned an error,
         // because the control plane may still have received it.
         if is_repair {
             repair::report_state(shared);
         }
-        // The control plane trusts only a driver version that is registered after the result.
-        if rollout::is_program(&command) && !repair::has(&command, "then_reboot", "true") {
-            shared.may_have_new_driver.store(true, Ordering::Release);
-        }
+        shared.may_have_new_driver.fetch_or(may_change_driver, Ordering::Release);
         if let Err(error) = acknowledged {
             let id = &command.command_id;
             tracing::warn!(command = id, %error, "failed to acknowledge command; it will be redelivered");

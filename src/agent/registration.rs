@@ -69,7 +69,7 @@ pub(super) async fn keep(shared: &Shared, mut registered: Registered) {
             biased;
             () = shared.stop.cancelled() => return,
             () = shared.until_forgotten() => true,
-            () = until_outdated(shared, &registered) => false,
+            () = until_outdated(shared, &mut registered) => false,
         };
         if is_forgotten && !delay_registration(shared, last).await {
             return;
@@ -91,7 +91,7 @@ pub(super) async fn keep(shared: &Shared, mut registered: Registered) {
 
 /// Waits until the last registration is outdated: a slow-starting or possibly upgraded driver now
 /// lists the GPUs, or the number of unread GPUs or the error that blocks a repair has changed.
-async fn until_outdated(shared: &Shared, registered: &Registered) {
+async fn until_outdated(shared: &Shared, registered: &mut Registered) {
     loop {
         shared.clock.sleep(COMPARE_EVERY.max(shared.least_local_interval)).await;
         if shared.repair_wait() != registered.repair_wait
@@ -100,7 +100,7 @@ async fn until_outdated(shared: &Shared, registered: &Registered) {
             return;
         }
         if (registered.gpus.is_empty() || shared.may_have_new_driver.load(Ordering::Acquire))
-            && shared.probe.describe().await.is_ok_and(|gpus| !gpus.is_empty())
+            && update_driver(shared, &mut registered.gpus).await
         {
             shared.may_have_new_driver.store(false, Ordering::Release);
             return;
@@ -157,11 +157,12 @@ async fn register(shared: &Shared, known_gpus: &[GpuInfo]) -> Result<Registered,
         // Delay registration during a GPU reset, because the GPU inventory would be empty.
         shared.clock.sleep(BACKOFF_RANGE.0).await;
     }
-    let gpus = if known_gpus.is_empty() {
-        describe(shared).await
-    } else {
-        with_current_driver(shared, known_gpus).await
-    };
+    let mut gpus = known_gpus.to_vec();
+    if gpus.is_empty() {
+        gpus = describe(shared).await;
+    } else if shared.may_have_new_driver.load(Ordering::Acquire) {
+        update_driver(shared, &mut gpus).await;
+    }
     let registered = Registered {
         gpus,
         repair_wait: shared.repair_wait(),
@@ -236,14 +237,15 @@ async fn describe(shared: &Shared) -> Vec<GpuInfo> {
     gpus
 }
 
-/// Returns `gpus` with the versions of the driver that is running now, if it answers.
-async fn with_current_driver(shared: &Shared, gpus: &[GpuInfo]) -> Vec<GpuInfo> {
-    let current = shared.probe.describe().await.unwrap_or_default();
-    let update = |gpu: &GpuInfo| {
-        let GpuInfo { driver_version, cuda_version, .. } = current.first().unwrap_or(gpu).clone();
-        GpuInfo { driver_version, cuda_version, ..gpu.clone() }
-    };
-    gpus.iter().map(update).collect()
+/// Gives `gpus` the versions of the running driver. Returns `false` if it lists no GPU.
+async fn update_driver(shared: &Shared, gpus: &mut [GpuInfo]) -> bool {
+    let listed = shared.probe.describe().await.unwrap_or_default();
+    let Some(current) = listed.first() else { return false };
+    for gpu in gpus {
+        gpu.driver_version.clone_from(&current.driver_version);
+        gpu.cuda_version.clone_from(&current.cuda_version);
+    }
+    true
 }
 
 async fn request(shared: &Shared, registered: &Registered) -> RegisterNodeRequest {

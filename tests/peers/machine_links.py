@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Runs `navarch agent check` on machines with four rails behind PCIe switches, before and after a change to their ports, links or GPUs."""
+"""Runs `navarch agent check` on machines with four rails behind PCIe switches, before and after a change to their ports, links, GPUs or mounts."""
 
 from __future__ import annotations
 
@@ -14,8 +14,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 sys.dont_write_bytecode = True  # Keep __pycache__ out of the source tree.
 
-from machine_checks import DOWN, FABRIC, Step, gpus, pci, port, steps, write
-from machine_tree import AER, GPU, Tree, address
+from machine_checks import DOWN, FABRIC, Step, gpus, log, pci, port, remove, steps, write
+from machine_tree import AER, DATA_MOUNT, GPU, ROOT_MOUNT, Tree, address
 from programs import PROGRAM
 
 RAILS = range(4)
@@ -70,6 +70,21 @@ def switch_manager(tree: Tree) -> None:
         tree.card(8 + function, rate=100, slot=f"0000:05:00.{function}")
 
 
+def mounts(*lines: str) -> Step:
+    return write("proc/self/mountinfo", ROOT_MOUNT + "".join(lines))
+
+
+def multipath(transport: str) -> Step:
+    """Puts /data on an NVMe subsystem with one controller."""
+    subsystem = "devices/virtual/nvme-subsystem/nvme-subsys5"
+    link = pathlib.Path(f"../../{subsystem}/nvme5n1/nvme5n1p2")
+    return steps(write(f"sys/{subsystem}/nvme5/transport", transport), lambda tree: tree.link("sys/dev/block/259:2", link))
+
+
+def observe(tree: Tree) -> None:
+    inspect(tree, "")
+
+
 def ipoib(*states: str) -> Step:
     return steps(*(pci(address(card), f"net/ib{card}/operstate", state) for card, state in enumerate(states)))
 
@@ -79,6 +94,8 @@ ROCE = steps(*(steps(port("link_layer", "Ethernet", n), pci(address(n), f"net/et
 ADVERTISED = write("proc/net/ipv6_route", "\n".join(f"{0:032} 00 {0:032} 00 fe80{1:028} 00000400 00000001 00000000 00450003 eth{n}" for n in RAILS))
 DEAD = "port-down=hold port-downed=warn"
 NVLINK = gpus(*FABRIC)
+PRODUCT_DATA = steps(*(pci(f"0000:05:00.{function}", "vpd", "SMDL=SW_MNG" if function < 2 else "ConnectX-7") for function in range(4)))
+READ_ONLY, LOGGED = mounts(DATA_MOUNT.replace(" rw", " ro")), log("EXT4-fs (nvme0n1p2): Remounting filesystem read-only")
 
 CASES = [
     Case("healthy", "", steps(ROCE, NVLINK), id),
@@ -88,13 +105,16 @@ CASES = [
     Case("routed-rail-is-expected", "port-down=reboot port-downed=warn", steps(ROCE, ADVERTISED), DOWN, "--expect ports=4"),
     Case("backup-routes", DEAD, steps(ROCE, routes(eth0=99, eth1=100, eth2=101)), DOWN),
     Case("equal-routes", DEAD, steps(ROCE, routes(eth0=0, eth1=0, eth2=0, eth3=0)), DOWN),
-    Case("route-has-moved", DEAD, steps(ROCE, routes(eth1=200), lambda tree: inspect(tree, ""), routes(eth0=100, eth1=200)), DOWN),
+    Case("route-has-moved", DEAD, steps(ROCE, routes(eth1=200), observe, routes(eth0=100, eth1=200)), DOWN),
     Case("front-end-fails", "", steps(ROCE, ADVERTISED, routes(eth1=100)), steps(DOWN, routes())),
     Case("front-end-hides-rail", "port-down=hold", steps(ROCE, routes(eth0=100), DOWN), flags="--expect ports=3"),
     Case("front-end-is-expected", "port-down=warn", steps(ROCE, routes(eth0=100)), flags="--expect ports=4"),
     Case("front-end-has-spare-port", "port-down=warn", steps(ROCE, routes(eth0=100), lambda tree: tree.card(8, "1: DOWN", slot="0000:50:00.1")), flags="--expect ports=4"),
     Case("manager-hides-rail", "port-down=hold", steps(switch_manager, DOWN), flags="--expect ports=4"),
     Case("manager-restarts", "", switch_manager, port("state", "2: INIT", 8), "--expect ports=4"),
+    Case("manager-restarts-under-root", "", steps(switch_manager, PRODUCT_DATA), port("state", "2: INIT", 11)),
+    Case("manager-counters-under-root", "", steps(switch_manager, PRODUCT_DATA), port("counters/link_downed", "9", 11)),
+    Case("unlisted-ports", "coverage=unknown fabric-ports=unreadable", remove("sys/class/infiniband/mlx5_1/ports"), flags="--expect ports=4"),
     Case("no-subnet-manager", "port-down=warn", port("state", "2: INIT")),
     Case("ipoib-down", "port-ipoib=warn", ipoib("up", "down", "up", "up")),
     Case("ipoib-unused", "", ipoib("up", "down", "down", "down")),
@@ -133,6 +153,13 @@ CASES = [
     *(Case(counter, f"nvlink-{check}=warn", gpus(*FABRIC, f"{counter} * 5"), gpus(*FABRIC, f"{counter} * 5", f"{counter} 1 {value}"))
       for counter, check, value in [("field163", "errors", 606), ("counter2", "errors", 606), ("field215", "recoveries", 6), ("counter1", "recoveries", 6)]),
     Case("nvlink-returns", "", gpus("links * 17", "field163 * 9000"), gpus("links * 18", "field163 * 9000")),
+    Case("still-read-only", "read-only=reboot", id, steps(READ_ONLY, LOGGED, observe)),
+    Case("failure-only-logged", "read-only=reboot", id, steps(LOGGED, observe)),
+    Case("writable-again", "", id, steps(READ_ONLY, LOGGED, observe, mounts(DATA_MOUNT))),
+    Case("disk-replaced", "", id, steps(LOGGED, observe, mounts(DATA_MOUNT.replace("259:2", "259:7").replace("nvme0", "nvme1")))),
+    Case("local-multipath", "read-only=reboot", multipath("pcie"), READ_ONLY),
+    Case("remote-multipath", "mount-hung=hold", multipath("tcp"), READ_ONLY),
+    Case("no-mount-table", "coverage=unknown mounts=unreadable", remove("proc/self")),
 ]
 
 

@@ -85,6 +85,8 @@ pub(super) fn read(nvml: &Nvml, index: u32) -> Result<GpuLinks, NvmlError> {
                 | NvmlError::FunctionNotFound
                 | NvmlError::FailedToLoadSymbol(_),
             ) => None,
+            // nvml.h demands root, although NVIDIA's open kernel module lets any user read these
+            // counters (`NV2080_CTRL_CMD_ECC_GET_CLIENT_EXPOSED_COUNTERS`).
             Err(NvmlError::NoPermission) => {
                 Some(Err("the driver requires root; run the agent as root, or turn gpu-sram off"
                     .to_owned()))

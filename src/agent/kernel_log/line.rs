@@ -60,10 +60,11 @@ fn unescape(text: &str) -> String {
 fn is_from_user_space(line: &str) -> bool {
     let words: Vec<&str> = line.split_whitespace().take(5).collect();
     let word = |index: usize| words.get(index).copied().unwrap_or_default();
+    // A device's PCI address looks like a time, but is followed by a colon.
     let is_time = |text: &str| {
-        text.starts_with(|sign: char| sign.is_ascii_digit()) && text.matches(':').count() >= 2
- // A device's PCI address is followed by a colon.
- && !text.ends_with(':')
+        text.starts_with(|sign: char| sign.is_ascii_digit())
+            && text.matches(':').count() >= 2
+            && !text.ends_with(':')
     };
     let tag = if line.starts_with('<') {
         Some(word(3))

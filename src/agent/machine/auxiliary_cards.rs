@@ -122,7 +122,7 @@ pub(super) fn lower_interfaces(files: &mut Files, sys: &Path, name: &str) -> Vec
 
 /// Recognizes the NVSwitch management card of an HGX B200 or B300 without its vital product data,
 /// which only root can read. It has four InfiniBand functions in one slot
-/// (Mellanox/nic-configuration-operator 496), at 100 Gbit/s.
+/// (Mellanox/nic-configuration-operator 496), at 100 Gbit/s (measured in scitix/sichek).
 fn manages_switches(files: &mut Files, card: &Card, cards: &[Card]) -> bool {
     cards.iter().filter(|one| slot(&one.address) == slot(&card.address)).count() == 4
         && !card.is_roce(files, "1")

@@ -113,7 +113,9 @@ pub(super) fn list(
         let address = address(scan.files, &path).unwrap_or_else(|| name.clone());
         // A known card is not classified again, because its type cannot change and reading its VPD
         // (vital product data) is slow.
-        if known.is_none_or(|card| card.address != address) && !is_fabric_card(scan.files, &path) {
+        if known.is_none_or(|card| card.address != address)
+            && !is_fabric_card(scan, &path, &address)
+        {
             ignored.insert(name);
         } else {
             let mut ports = scan.files.names(&path.join("ports")).unwrap_or_default();
@@ -132,10 +134,17 @@ pub(super) fn list(
 /// Returns whether a device is a network card of the GPU fabric. This excludes a host's virtual
 /// functions and subfunctions, and the devices that manage NVSwitches (source: NVIDIA's Fabric
 /// Manager guide).
-fn is_fabric_card(files: &mut Files, path: &Path) -> bool {
-    !(files.exists(&path.join("device/physfn"))
-        || files.exists(&path.join("device/sfnum"))
-        || files.text(&path.join("device/vpd")).is_ok_and(|vpd| vpd.contains("SW_MNG")))
+fn is_fabric_card(scan: &mut Scan<'_>, path: &Path, address: &str) -> bool {
+    let device = path.join("device");
+    if scan.files.exists(&device.join("physfn")) || scan.files.exists(&device.join("sfnum")) {
+        return false;
+    }
+    let is_marked = scan.files.text(&device.join("vpd")).is_ok_and(|vpd| vpd.contains("SW_MNG"));
+    // The guide gives this mark to only two of the card's four functions.
+    if is_marked {
+        scan.memory.switch_managers.insert(slot(address).to_owned());
+    }
+    !is_marked
 }
 
 impl Card {

@@ -84,8 +84,9 @@ fn read_mlx5(scan: &mut Scan<'_>, sys: &Path, message: Message<'_>) {
     } else if message.has(&["health recovery succeeded"]) {
         clear(scan, "card-fault", address);
         clear(scan, ERROR, address);
-    } else if message.has(&[": firmware version: "]) {
+    } else if message.has(&[": firmware version: "]) && !message.has(&["65535.65535"]) {
         // The driver starts the card again, as after a cloud has detached it for host maintenance.
+        // A card that does not respond has all bits of its version set.
         clear(scan, ERROR, address);
     }
 }
@@ -147,7 +148,7 @@ fn read_drive(scan: &mut Scan<'_>, message: Message<'_>) {
 }
 
 /// Finds the failures that `mountinfo` may not show. Sources: `ext4/super.c` and `ioctl.c`,
-/// `xfs/xfs_fsops.c` and `xfs_log.c`, and `btrfs/messages.c`.
+/// `xfs/xfs_fsops.c` and `xfs_log.c`, and `btrfs/messages.c` and `disk-io.c`.
 fn read_file_system(scan: &mut Scan<'_>, sys: &Path, mounts: &[Mount], message: Message<'_>) {
     const FAILURES: [&str; 5] = [
         "Remounting filesystem read-only",
@@ -156,7 +157,12 @@ fn read_file_system(scan: &mut Scan<'_>, sys: &Path, mounts: &[Mount], message: 
         "Filesystem has been shut down",
         "): forced readonly",
     ];
-    const MOUNTED: [&str; 3] = ["): mounted filesystem", "Ending clean mount", "Ending recovery"];
+    const MOUNTED: [&str; 4] = [
+        "): mounted filesystem",
+        "): first mount of filesystem",
+        "Ending clean mount",
+        "Ending recovery",
+    ];
     let has_failed = message.has(&FAILURES);
     if !has_failed && !message.has(&MOUNTED) {
         return;

@@ -23,6 +23,7 @@ const MESSAGES: &str = r"read-only(/scratch) reboot|XFS (md0): Log I/O Error (0x
 read-only(/volume) reboot|XFS (dm-0): Filesystem has been shut down due to log error (0x2).
 read-only(/var/lib/containerd) reboot|EXT4-fs (sda1): shut down requested (2)
 read-only(/pool) reboot|BTRFS info (device sdb state EA): forced readonly
+|BTRFS info (device sdb state EA): forced readonly|BTRFS info (device sdb): first mount of filesystem 1
 mount-hung(/ceph) hold|XFS (rbd0): Filesystem has been shut down due to log error (0x2).
 mount-hung(/iscsi) hold|XFS (sdc): Filesystem has been shut down due to log error (0x2).
 |XFS (sda2): Filesystem has been shut down due to log error (0x2).
@@ -31,6 +32,7 @@ kernel-log-error(0000:51:00.0) hold|mlx5_core 0000:51:00.0: poll_health:8:(pid 0
 kernel-log-error(0000:51:00.0) hold|mlx5_core 0000:51:00.0: f:3:(pid 9): health recovery failed
 |mlx5_core 0000:51:00.0: Fatal error 3 detected|mlx5_core 0000:51:00.0: health recovery succeeded
 |mlx5_core 0000:51:00.0: Fatal error 1 detected|mlx5_core 0000:51:00.0: firmware version: 28.39.1
+kernel-log-error(0000:51:00.0) hold|mlx5_core 0000:51:00.0: Fatal error 1 detected|mlx5_core 0000:51:00.0: firmware version: 65535.65535.65535
 kernel-log-error(0000:52:00.0) hold|efa 0000:52:00.0 rdmap82s0: Admin queue is closed
 |ena 0000:00:05.0 eth0: Wait for completion (polling) timeout
 kernel-log-error(md0) hold|md/raid0md0: Disk failure on nvme1n1 detected, failing array.
@@ -88,12 +90,14 @@ fn paths_below_a_systemd_placeholder_are_hidden_unless_their_file_system_is_visi
 4 2 0:25 /systemd/inaccessible/dir /home ro - tmpfs tmpfs rw
 5 3 8:2 /systemd-private-1-a.service-2/tmp /tmp rw - ext4 /dev/sda2 rw
 6 1 8:1 /var/tmp/systemd-private-1-a.service-3/tmp /var/tmp rw - ext4 /dev/sda1 rw
-7 5 8:3 / /tmp/bound rw - ext4 /dev/sda3 rw";
+7 5 8:3 / /tmp/bound rw - ext4 /dev/sda3 rw
+8 1 0:60 / /root ro,nodev - tmpfs tmpfs rw,mode=700
+9 1 0:61 / /run/user rw - tmpfs tmpfs rw";
     let mounts: Vec<_> = table.lines().filter_map(Mount::parse).collect();
-    for point in ["/home", "/home/shared", "/tmp/scratch", "/var/tmp"] {
+    for point in ["/home", "/home/shared", "/tmp/scratch", "/var/tmp", "/root", "/root/data"] {
         assert!(is_hidden(&mounts, point), "{point}");
     }
-    for point in ["/", "/homes", "/tmp", "/tmp/bound"] {
+    for point in ["/", "/homes", "/tmp", "/tmp/bound", "/run/user"] {
         assert!(!is_hidden(&mounts, point), "{point}");
     }
 }

@@ -35,6 +35,8 @@ pub(super) struct Memory {
     pub(super) gids: BTreeMap<String, Gid>,
     /// The names of the local NVMe drives that have worked, by PCI address.
     pub(super) drives: BTreeMap<String, String>,
+    /// The check of each sensor whose fan or power supply has worked, by source and name.
+    pub(super) sensors: BTreeMap<String, String>,
     /// The highest value seen for each measurement, such as a link's width.
     pub(super) best: BTreeMap<String, u32>,
     /// The expected device counts, carried over from a boot in which a device went missing. Each

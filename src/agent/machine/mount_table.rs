@@ -17,6 +17,8 @@ const REMOTE_SOURCES: [&str; 4] = ["/dev/rbd", "/dev/nbd", "/dev/drbd", "/dev/ma
 const REMOTE_PATHS: [&str; 3] = ["/session", "/rport-", "/nvme-fabrics/"];
 /// What systemd mounts over a path for `ProtectHome=yes`, `InaccessiblePaths=` and `PrivateTmp=yes`.
 const PLACEHOLDERS: [&str; 2] = ["/systemd/inaccessible/", "/systemd-private-"];
+/// The paths that `ProtectHome=tmpfs` covers with a read-only tmpfs. Source: systemd.exec(5).
+const HOME_DIRS: [&str; 3] = ["/home", "/root", "/run/user"];
 
 /// A line of `mountinfo`. Source: proc_pid_mountinfo(5).
 #[derive(Clone, Debug)]
@@ -42,6 +44,9 @@ impl Mount {
             .iter()
             .fold((*own.get(4)?).to_owned(), |text, (from, to)| text.replace(from, to));
         let &[kind, source, options] = of_system.get(..3)? else { return None };
+        let (root, own_options) = (own.get(3)?, own.get(5)?);
+        let is_placeholder = PLACEHOLDERS.iter().any(|one| root.contains(one))
+            || (kind == "tmpfs" && own_options.starts_with("ro") && HOME_DIRS.contains(&&*point));
         Some(Self {
             device: (*own.get(2)?).to_owned(),
             point,
@@ -49,9 +54,7 @@ impl Mount {
             source: source.to_owned(),
             // After an error, ext4 of Linux 6.15 stays `rw` and adds `emergency_ro`.
             is_read_only: options.split(',').any(|one| ["ro", "emergency_ro"].contains(&one)),
-            is_placeholder: own
-                .get(3)
-                .is_some_and(|root| PLACEHOLDERS.iter().any(|one| root.contains(one))),
+            is_placeholder,
         })
     }
 
@@ -78,12 +81,26 @@ impl Mount {
     /// the outage of a storage server, so a file system on one only holds the node.
     pub(super) fn failure_check(&self, files: &mut Files, sys: Option<&Path>) -> &'static str {
         let block = sys.map(|sys| sys.join("dev/block").join(&self.device));
-        let path = block.and_then(|block| files.access(&block, |link| fs::read_link(link)).ok());
-        let path = path.unwrap_or_default();
         let is_remote = REMOTE_SOURCES.iter().any(|start| self.source.starts_with(start))
-            || REMOTE_PATHS.iter().any(|part| path.to_string_lossy().contains(part));
+            || block.is_some_and(|block| is_remote(files, &block));
         if self.is_watched() && !is_remote { "read-only" } else { "mount-hung" }
     }
+}
+
+/// Returns whether another machine serves the device of a link in `/sys/dev/block`.
+fn is_remote(files: &mut Files, block: &Path) -> bool {
+    let path = files.access(block, |link| fs::read_link(link)).unwrap_or_default();
+    // With native multipathing, an NVMe disk is below its subsystem, which links to the controllers
+    // (`nvme_mpath_set_live` and `nvme_init_subsystem` in Linux).
+    let is_subsystem = |one: &&Path| one.parent().is_some_and(|up| up.ends_with("nvme-subsystem"));
+    let Some(subsystem) = path.ancestors().find(is_subsystem) else {
+        return REMOTE_PATHS.iter().any(|part| path.to_string_lossy().contains(part));
+    };
+    let subsystem = block.with_file_name(subsystem);
+    let names = files.names(&subsystem).unwrap_or_default();
+    !names.iter().any(|name| {
+        files.text(&subsystem.join(name).join("transport")).is_ok_and(|one| one == "pcie")
+    })
 }
 
 /// Returns whether the agent's sandbox hides what the host has mounted at `point`.

@@ -70,6 +70,16 @@ pub(super) fn check(scan: &mut Scan<'_>, sys: Option<&Path>) -> Vec<Mount> {
     for point in expected {
         check_presence(scan, &mounts, point);
     }
+    // A failure from the kernel log ends when its file system is unmounted. If the mount table
+    // shows the failure too, it also shows the recovery, so the message is no longer needed.
+    for check in SOURCE.checks {
+        if let Some(logged) = scan.memory.lasting.get_mut(*check) {
+            logged.retain(|device, _| {
+                let mount = mounts.iter().find(|mount| mount.device == *device);
+                mount.is_some_and(|mount| !seen.contains(&(&mount.device, true)))
+            });
+        }
+    }
     mounts
 }
 
@@ -81,12 +91,14 @@ fn list(scan: &mut Scan<'_>) -> Option<Vec<Mount>> {
     let mounts = scan.files.parsed(&scan.proc_dir.join("self/mountinfo"), all);
     match &mounts {
         Ok(_) => scan.watched(SOURCE),
-        Err(Unread::Missing) if expected(scan).is_empty() && scan.memory.writable.is_empty() => {
-            scan.not_present(SOURCE, "--proc-dir has no self/mountinfo");
-        }
         Err(why) => {
             let message = format!("cannot read mountinfo: {why}");
-            scan.note_unknown(SOURCE.checks, &message);
+            if *why != Unread::Missing
+                || !expected(scan).is_empty()
+                || !scan.memory.writable.is_empty()
+            {
+                scan.note_unknown(SOURCE.checks, &message);
+            }
             scan.unreadable(SOURCE, &format!("{message}; check --proc-dir"));
         }
     }

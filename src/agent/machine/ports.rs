@@ -57,6 +57,9 @@ pub(super) fn check(scan: &mut Scan<'_>, sys: &Path, cards: &[Card], waits: bool
     scan.not_present(SOURCE, "no InfiniBand, RoCE or EFA card");
     for card in cards {
         if card.ports.is_empty() {
+            // The card has at least one port. Those that have worked are counted below.
+            let is_known = scan.memory.ports.keys().any(|id| address_of(id) == card.address);
+            working.others += u32::from(!is_known);
             scan.unreadable(SOURCE, &format!("cannot list the ports of card {}", card.name));
         }
         for number in &card.ports {

@@ -70,6 +70,10 @@ fn read_device(path: &Path) -> io::Result<Vec<Sensor>> {
     let mut sensors = Vec::new();
     for (channel, files) in alarms {
         let (check, (level, reading)) = match channel.starts_with("fan") {
+            // The files of a disabled sensor can fail with `ENODATA`.
+            true if number(&folder, &format!("{channel}_enable")).is_ok_and(|one| one == 0) => {
+                (FAN, (Level::Neutral, "disabled".to_owned()))
+            }
             true => (FAN, fan(&folder, &channel, &raised(&folder, files)?)),
             false if is_supply => (POWER_SUPPLY, supply(&raised(&folder, files)?)),
             false => continue,
@@ -102,7 +106,7 @@ fn fan(folder: &Path, channel: &str, raised: &[String]) -> (Level, String) {
     let (rpm, has_fault) = (value("input"), raised.iter().any(|file| file.ends_with("fault")));
     let level = match rpm {
         Some(1..) if raised.is_empty() => Level::Working,
-        _ if raised.is_empty() || value("enable") == Some(0) => Level::Neutral,
+        _ if raised.is_empty() => Level::Neutral,
         // A header without a fan often has its alarm set, but no minimum.
         Some(0) if !has_fault && value("min") == Some(0) => Level::Empty,
         Some(0) => Level::Stopped,

@@ -74,6 +74,26 @@ pub(super) fn check(scan: &mut Scan<'_>, sys: Option<&Path>, bmc: &Readout) {
     let hwmon = sys.map(|sys| hwmon::read(scan.files, sys)).unwrap_or_default();
     judge(scan, HWMON, &hwmon);
     judge(scan, BMC, bmc);
+    note_vanished(scan, bmc);
+}
+
+/// Reports the BMC's sensors that have worked, and that a complete list now lacks. This does not
+/// suit hwmon, whose devices get new numbers when their drivers are reloaded.
+fn note_vanished(scan: &mut Scan<'_>, bmc: &Readout) {
+    let listed: Vec<_> = bmc.sensors.iter().map(|one| &one.name).chain(&bmc.others).collect();
+    if listed.is_empty() || matches!(bmc.gap, Some(Gap::Unreadable(_))) {
+        return;
+    }
+    for (id, check) in scan.memory.sensors.clone() {
+        if let Some((source, name)) = id.split_once(' ')
+            && source == BMC.name
+            && !listed.iter().any(|one| one.as_str() == name)
+            && !scan.findings.iter().any(|one| one.id == id)
+        {
+            let message = format!("the BMC has no reading of sensor {name}; it had one earlier");
+            scan.note(&check, (&id, name), State::Warning, message);
+        }
+    }
 }
 
 fn judge(scan: &mut Scan<'_>, source: Source, readout: &Readout) {
@@ -94,7 +114,10 @@ fn judge(scan: &mut Scan<'_>, source: Source, readout: &Readout) {
             continue;
         }
         let id = format!("{prefix}{name}");
-        let has_worked = scan.memory.best(&id, u32::from(*level == Level::Working)) > 0;
+        if *level == Level::Working {
+            scan.memory.sensors.insert(id.clone(), (*check).to_owned());
+        }
+        let has_worked = scan.memory.sensors.contains_key(&id);
         if let Some((state, message)) = sensor.verdict(has_worked) {
             scan.note(check, (&id, name), state, message);
         }

@@ -80,6 +80,20 @@ async fn configured_hold_needs_a_fan_that_has_worked_and_ends_only_with_a_good_r
 }
 
 #[tokio::test]
+async fn sensor_that_leaves_a_complete_list_is_a_warning_until_it_returns() {
+    let mut machine = Machine::new();
+    for (rows, expected) in [
+        (SPINNING, ""),
+        ("Get SDR 0001 command failed", ""),
+        ("", "fan-fault(F (01h)) warn"),
+        ("F | 01h | ns | 7.1 | No Reading", "fan-fault(F (01h)) warn"),
+        (SPINNING, ""),
+    ] {
+        assert_eq!(problems(&mut machine, rows), expected, "{rows}");
+    }
+}
+
+#[tokio::test]
 async fn problem_clears_if_only_the_failure_identified_its_sensor() {
     let (mut machine, row) = (Machine::new(), "U | 01h | ok | 21.1 |");
     assert_eq!(
@@ -112,6 +126,7 @@ async fn hwmon_alarms_count_only_for_connected_fans_and_for_power_supplies() {
         ("name=board fan1_input=0 fan1_min=0 fan1_alarm=1", ""),
         ("name=board fan1_input=0 fan1_min=900", ""),
         ("name=board fan1_input=0 fan1_fault=1 fan1_enable=0", ""),
+        ("name=board fan1_fault= fan1_enable=0 fan2_input=200 fan2_alarm=1", "fan-fault"),
         ("name=regulator in1_label=vin in2_lcrit_alarm=1", ""),
         ("name=board fan1_input=200 fan1_min=900 fan1_alarm=1", "fan-fault"),
         ("device/name=old device/fan12_input=0 device/fan12_fault=1", "fan-fault"),
