@@ -32,21 +32,22 @@ impl Architecture {
         }
     }
 
-    /// Returns the architecture of a provider's instance type, if its name shows it.
+    /// Returns the architecture of a provider's instance type, if its name shows it. Sources for
+    /// EC2: `InstanceType` in botocore's model, and moto's copy of `DescribeInstanceTypes`.
     pub(crate) fn of_type(kind: ProviderType, name: &str) -> Option<Self> {
         let words = || name.split(['.', '-', '_']);
         let has = |list: &str| words().any(|word| list.split(' ').any(|one| one == word));
         let (is_arm, is_x86) = match kind {
             ProviderType::Aws => (
                 words().next().is_some_and(is_graviton),
-                has("p3 p3dn p4d p4de p5 p5e p5en b200 b300 g4dn g5 g6 g6e gr6"),
+                has("p3 p3dn p4d p4de p5 p5e p5en b200 b300 rubin g4dn g5 g6 g6e g6f g7 g7e gr6 gr6f"),
             ),
             ProviderType::Gcp => (has("a4x c4a n4a t2a"), has("a2 a3 a4 g2 g4 n1")),
             ProviderType::Lambda => (false, has("a10 a100 a6000 b200 h100 v100")),
             _ => (false, false),
         };
-        // These NVIDIA modules include a Grace CPU.
-        if is_arm || has("gh200 gb200 gb300") {
+        // These NVIDIA modules include a Grace or Vera CPU.
+        if is_arm || has("gh200 gb200 gb300 verarubin") {
             Some(Self::Arm)
         } else {
             is_x86.then_some(Self::X86)
@@ -80,6 +81,8 @@ mod tests {
         for (kind, names, expected) in [
             (ProviderType::Aws, "p6e-gb200.36xlarge g5g.xlarge c7gn.large im4gn.large", arm),
             (ProviderType::Aws, "p5.48xlarge p6-b200.48xlarge g5.xlarge g4dn.metal", x86),
+            (ProviderType::Aws, "p7-verarubin.88xlarge a1.large", arm),
+            (ProviderType::Aws, "p7-rubin.48xlarge g7e.2xlarge gr6f.4xlarge", x86),
             (ProviderType::Aws, "p9.large g9.large small", None),
             (ProviderType::Gcp, "a4x-highgpu-4g t2a-standard-1", arm),
             (ProviderType::Gcp, "a4-highgpu-8g g2-standard-4", x86),
