@@ -40,7 +40,9 @@ impl Architecture {
         let (is_arm, is_x86) = match kind {
             ProviderType::Aws => (
                 words().next().is_some_and(is_graviton),
-                has("p3 p3dn p4d p4de p5 p5e p5en b200 b300 rubin g4dn g5 g6 g6e g6f g7 g7e gr6 gr6f"),
+                has(
+                    "p3 p3dn p4d p4de p5 p5e p5en b200 b300 rubin g4dn g5 g6 g6e g6f g7 g7e gr6 gr6f",
+                ),
             ),
             ProviderType::Gcp => (has("a4x c4a n4a t2a"), has("a2 a3 a4 g2 g4 n1")),
             ProviderType::Lambda => (false, has("a10 a100 a6000 b200 h100 v100")),

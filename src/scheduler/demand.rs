@@ -86,6 +86,13 @@ impl<'a> QuotaUsage<'a> {
         }
         (count, name)
     }
+
+    /// Returns a quota that is too small for all parts of a gang together. Charges nothing.
+    fn exceeded_by(&self, unit: &Unit<'a>) -> Option<&'a str> {
+        unit.size()?;
+        let mut trial = Self(self.0.clone());
+        unit.parts.iter().copied().find_map(|part| trial.take(part).1)
+    }
 }
 
 /// Returns the number of machines that each pool needs for the pending work.
@@ -185,7 +192,7 @@ impl<'a> Plan<'a> {
         let is_possible = !is_split || obstacle(unit, pools, &offers).is_none();
         for (at, (offer, pool)) in offers.iter_mut().zip(pools).enumerate() {
             if !is_split && !homes[at] {
-                refuse(offer, "a pool that can hold all of its Pods");
+                refuse(offer, "a pool that can hold the whole job");
             } else if is_possible && unit.is_deferred(pool, offer) {
                 let nodes = offer.nodes.min(pool.max_nodes);
                 self.shares[at][index] = nodes;
@@ -197,6 +204,10 @@ impl<'a> Plan<'a> {
             self.exclude_gang(unit, &offers, &why);
             return Vec::new();
         }
+        if let Some(quota) = self.taken.exceeded_by(unit) {
+            self.exclude_gang(unit, &offers, quota);
+            return Vec::new();
+        }
         let (mut jobs, mut held) = (Vec::new(), vec![0; unit.parts.len()]);
         if size > 1 && !is_split {
             let options: Vec<_> =
@@ -205,6 +216,9 @@ impl<'a> Plan<'a> {
             if let Some((at, _)) = options.first().filter(|(_, placement)| placement.nodes > 1) {
                 held.clone_from(&offers[*at].held);
                 jobs.push(Job { unit: index, is_split, left: 1, options });
+                for part in &unit.parts {
+                    self.taken.take(part);
+                }
             }
         }
         for (at, part) in unit.parts.iter().enumerate().filter(|(at, one)| one.count > held[*at]) {
@@ -310,7 +324,8 @@ fn obstacle(unit: &Unit<'_>, pools: &[PoolWork<'_>], offers: &[Offer]) -> Option
         }
         room = room.saturating_add(unit.parts[at].count - left);
     }
+    let members = if unit.first().partitions.is_empty() { "Pods" } else { "components" };
     let too_large =
-        || format!("room for a gang of {size} Pods, but only {room} fit within max_nodes");
+        || format!("room for a gang of {size} {members}, but only {room} fit within max_nodes");
     (room < size).then(|| refusal.cloned().unwrap_or_else(too_large))
 }

@@ -64,10 +64,10 @@ pub struct Quota {
     pub per_job: u64,
 }
 
-/// A group of Pods that start together or not at all.
+/// Pods, or components of a Slurm job, that start together or not at all.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Gang {
-    /// How many of the pending Pods must start together. `None` if they may not be a gang at all.
+    /// How many of the pending members must start together. `None` if they may not be a gang at all.
     pub size: Option<u32>,
 }
 

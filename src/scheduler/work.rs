@@ -12,7 +12,7 @@ pub struct Work {
     /// The latest time at which the work will finish, in milliseconds since the Unix epoch, if
     /// known.
     pub ends_by_ms: Option<u64>,
-    /// Identifies the work in calls: Slurm's job number, or a Pod's `namespace/name`.
+    /// Identifies the work in calls: Slurm's job ID, or a Pod's `namespace/name`.
     pub handle: String,
     /// Distinguishes runs with the same ID: Slurm's restart count, or a Pod's UID.
     pub attempt: String,

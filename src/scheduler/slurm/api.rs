@@ -26,7 +26,8 @@ pub(super) const BUSY: i64 = 2016;
 pub(super) const NO_SUCH_NODE: i64 = 2018;
 /// The error that RESUME returns for a node that is not drained.
 pub(super) const NOT_DRAINED: i64 = 2028;
-const JOB_FINISHED: [i64; 2] = [2021, 2084];
+const NO_SUCH_JOB: i64 = 2017;
+const JOB_FINISHED: [i64; 3] = [NO_SUCH_JOB, 2021, 2084];
 const NO_TOKEN: i64 = 1007;
 const ACCESS_DENIED: [i64; 2] = [2002, 2010];
 
@@ -51,15 +52,23 @@ struct Listing<T> {
 #[derive(Deserialize)]
 struct Answer {
     errors: Vec<Problem>,
+    /// The results of a signal, whose failures are not in `errors`. Source:
+    /// `v0.0.42_kill_jobs_resp_job` in Slurm's OpenAPI specification.
+    status: Option<Vec<JobResult>>,
+}
+
+#[derive(Deserialize)]
+struct JobResult {
+    error: Option<Problem>,
 }
 
 #[derive(Deserialize)]
 struct Problem {
-    #[serde(default)]
+    #[serde(default, alias = "message")]
     description: String,
-    #[serde(default)]
+    #[serde(default, alias = "code")]
     error_number: i64,
-    #[serde(default)]
+    #[serde(default, alias = "string")]
     error: String,
 }
 
@@ -104,14 +113,15 @@ impl Api {
     }
 
     /// Returns the objects at `path`, or an empty list if none exist. Slurm reports a missing
-    /// object as "No error".
+    /// node as "No error".
     pub(super) async fn find<T: DeserializeOwned>(
         &self,
         path: &[&str],
     ) -> Result<Vec<T>, SchedulerError> {
         let reply = self.call(Method::GET, path, None).await?;
         let list: Listing<T> = decode(&reply)?;
-        match list.errors.iter().find(|problem| !matches!(problem.error_number, 0 | NO_SUCH_NODE)) {
+        let missing = [0, NO_SUCH_JOB, NO_SUCH_NODE];
+        match list.errors.iter().find(|problem| !missing.contains(&problem.error_number)) {
             Some(problem) => Err(refused(problem)),
             None => Ok(list.items.unwrap_or_default()),
         }
@@ -167,7 +177,8 @@ impl Api {
         let version = self.version().await?;
         let path = [&["slurm", &version][..], path].concat();
         let reply = self.send(method, &path, &[], body).await?;
-        if reply.status == StatusCode::NOT_FOUND {
+        // A missing job has this status too, but with a list of errors.
+        if reply.status == StatusCode::NOT_FOUND && decode::<Answer>(&reply).is_err() {
             // Slurm was upgraded and no longer serves the API version in use, so the next call
             // negotiates a version again.
             self.version.store(0, Ordering::Relaxed);
@@ -253,9 +264,16 @@ impl Api {
 
 /// Returns the error of a change. An error number listed in `known` is returned as a value instead.
 fn outcome(reply: &Reply, known: &[i64]) -> Result<Option<i64>, SchedulerError> {
-    match decode::<Answer>(reply)?.errors.first() {
-        Some(problem) if !known.contains(&problem.error_number) => Err(refused(problem)),
-        problem => Ok(problem.map(|problem| problem.error_number)),
+    decode::<Answer>(reply)?.outcome(known)
+}
+
+impl Answer {
+    fn outcome(&self, known: &[i64]) -> Result<Option<i64>, SchedulerError> {
+        let mut of_jobs = self.status.iter().flatten().filter_map(|job| job.error.as_ref());
+        match self.errors.first().or_else(|| of_jobs.find(|one| one.error_number != 0)) {
+            Some(problem) if !known.contains(&problem.error_number) => Err(refused(problem)),
+            problem => Ok(problem.map(|problem| problem.error_number)),
+        }
     }
 }
 
@@ -326,6 +344,16 @@ fn refused(problem: &Problem) -> SchedulerError {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn signal_fails_if_slurm_refuses_it_for_a_job_that_has_not_finished() {
+        for (code, is_done) in [(0, true), (2017, true), (2021, true), (2020, false)] {
+            let status = json!([{ "error": { "code": code, "string": "why", "message": "why" } }]);
+            let answer: Answer =
+                serde_json::from_value(json!({ "errors": [], "status": status })).unwrap();
+            assert_eq!(answer.outcome(&JOB_FINISHED).is_ok(), is_done, "{code}");
+        }
+    }
 
     #[test]
     fn slurm_api_version_is_parsed_from_the_node_list_url_and_other_urls_are_ignored() {

@@ -8,7 +8,7 @@ use super::{
     resources::{GPU, constraint, count, generic},
 };
 use crate::{
-    Rank, Resources, Signal, WaitingWork, Work,
+    Gang, Rank, Resources, Signal, WaitingWork, Work,
     waiting::{CPU, MEMORY, raise},
 };
 
@@ -201,6 +201,23 @@ pub(super) fn running_tasks(jobs: &[Job]) -> HashMap<u64, u32> {
     arrays
 }
 
+/// Makes the pending components of each heterogeneous job one gang. They start together, so what
+/// holds one of them holds all. Source: "Heterogeneous Job Support", Slurm documentation.
+pub(super) fn join_components(waiting: &mut [WaitingWork]) {
+    let mut jobs = HashMap::<String, Vec<&mut WaitingWork>>::new();
+    for work in waiting.iter_mut().filter(|work| work.gang.is_some()) {
+        jobs.entry(work.id.clone()).or_default().push(work);
+    }
+    for components in jobs.into_values() {
+        let size = u32::try_from(components.len()).ok();
+        let obstacle = components.iter().find_map(|one| one.not_for_machines.clone());
+        for component in components {
+            component.gang = Some(Gang { size });
+            component.not_for_machines.clone_from(&obstacle);
+        }
+    }
+}
+
 impl Job {
     pub(super) fn placement(&self) -> Placement<'_> {
         if self.job_state.iter().all(|state| ENDED.contains(&state.as_str())) {
@@ -214,7 +231,22 @@ impl Job {
     pub(super) fn name(&self) -> String {
         match (self.array_job_id.0, self.array_task_id.0) {
             (Some(array), Some(task)) if array > 0 => format!("job {array}_{task}"),
-            _ => format!("job {}", self.job_id),
+            _ => format!("job {}", self.first_component().unwrap_or(self.job_id)),
+        }
+    }
+
+    /// Returns the ID that stands for the whole job, if the job is heterogeneous.
+    fn first_component(&self) -> Option<u64> {
+        self.het_job_id.0.filter(|id| *id > 0)
+    }
+
+    /// Returns the ID with which a signal reaches all of this job and no other. One task of an array
+    /// has the array's number, which alone would address every task. The others use their own
+    /// numbers, because older releases ignore the suffix (`_handle_job_delete` in slurmrestd).
+    fn handle(&self) -> String {
+        match (self.array_job_id.0, self.array_task_id.0) {
+            (Some(array), Some(task)) if array == self.job_id => format!("{array}_{task}"),
+            _ => self.first_component().unwrap_or(self.job_id).to_string(),
         }
     }
 
@@ -228,7 +260,7 @@ impl Job {
             user: self.user_name.clone(),
             name: self.name.clone(),
             ends_by_ms: ends.map(|at| at.saturating_mul(1_000)),
-            handle: self.job_id.to_string(),
+            handle: self.handle(),
             attempt: self.restart_cnt.count().to_string(),
             gpus: held.and_then(|gpus| u32::try_from(gpus).ok()).unwrap_or(0),
             grace_ms: KILL_WAIT_MS,
@@ -245,6 +277,7 @@ impl Job {
             count => (count, self.other_reason(waited)),
         };
         let (per_node, total) = self.resources();
+        let is_component = self.first_component().is_some();
         WaitingWork {
             id: self.name(),
             count: count.max(1),
@@ -253,13 +286,17 @@ impl Job {
             max_nodes: Some(self.max_nodes.count()).filter(|nodes| *nodes > 0),
             per_node,
             total,
-            is_exclusive: self.shared == json!(["none"]) || self.exclusive == "NODE",
+            // The backfill scheduler plans each component of a heterogeneous job on its own nodes.
+            is_exclusive: is_component
+                || self.shared == json!(["none"])
+                || self.exclusive == "NODE",
+            gang: is_component.then(Gang::default),
             node_selector: constraint(&self.features),
             rank: Rank::new(self.priority.count().into(), self.job_id),
             is_validated: true,
             // A component of a heterogeneous job may stay pending despite idle nodes, because it
             // waits for the other components.
-            is_delayed: self.state_reason == "BeginTime" || self.het_job_id.count() > 0,
+            is_delayed: self.state_reason == "BeginTime" || is_component,
             reason: self.state_reason.clone(),
             not_for_machines,
             ..WaitingWork::default()

@@ -3,7 +3,7 @@ use std::collections::HashMap;
 use serde_json::{Value, json};
 
 use super::{job::*, limits::Limits};
-use crate::{Quota, WaitingWork};
+use crate::{PoolWork, Quota, Snapshot, WaitingWork, demands, fit_test::pool};
 
 pub(super) fn job(fields: Value) -> Job {
     let mut job = json!({
@@ -157,5 +157,46 @@ fn exclusive_partition_is_recognized_in_every_api_version() {
         let mut work = waits(json!({}));
         Limits { partitions, ..Limits::default() }.apply(&job(json!({})), &mut work);
         assert_eq!(work.is_exclusive, expected, "{jobs} {mode:?}");
+    }
+}
+
+#[test]
+fn signal_addresses_one_task_of_an_array_and_all_components_of_a_heterogeneous_job() {
+    for (fields, id, handle) in [
+        (json!({ "array_job_id": 0, "het_job_id": 0 }), "job 17", "17"),
+        (json!({ "array_job_id": 17, "array_task_id": 9 }), "job 17_9", "17_9"),
+        (json!({ "array_job_id": 16, "array_task_id": 0 }), "job 16_0", "17"),
+        (json!({ "het_job_id": 16 }), "job 16", "16"),
+    ] {
+        let work = job(fields).work(0);
+        assert_eq!((&*work.id, &*work.handle), (id, handle));
+    }
+}
+
+#[test]
+fn heterogeneous_job_gets_machines_for_all_of_its_components_or_for_none() {
+    let part = |id: u64, partition: &str, nodes: u32| {
+        waits(json!({ "het_job_id": id, "partition": partition, "node_count": nodes }))
+    };
+    let held = |work| WaitingWork { not_for_machines: Some("PartitionDown".to_owned()), ..work };
+    let quota = Quota { name: "QOS".to_owned(), free: 3, per_job: 1 };
+    let limited = |id| WaitingWork { quotas: vec![quota.clone()], ..part(id, "a", 1) };
+    let pools = ["a", "b"].map(|partition| PoolWork { partition, ..pool(None) });
+    for (mut waiting, expected) in [
+        (vec![part(1, "a", 1), part(1, "a", 1)], [2, 0]),
+        (vec![part(1, "a", 2), part(1, "a", 3)], [5, 0]),
+        (vec![part(1, "a", 2), part(1, "b", 3)], [2, 3]),
+        (vec![part(1, "a", 2), part(1, "other", 3)], [2, 0]),
+        (vec![part(1, "a", 2), held(part(1, "other", 3))], [0, 0]),
+        (vec![part(1, "a", 6), part(1, "a", 6)], [0, 0]),
+        (vec![part(1, "a", 2), part(1, "b", 11)], [0, 0]),
+        (vec![limited(1), limited(1), limited(3), limited(3)], [2, 0]),
+    ] {
+        join_components(&mut waiting);
+        let snapshot = Snapshot { waiting, ..Snapshot::default() };
+        for (demand, nodes) in demands(&snapshot, &pools).iter().zip(expected) {
+            let together = demand.gangs.first().map_or(0, |gang| gang.nodes);
+            assert_eq!((demand.nodes, together), (nodes, nodes), "{snapshot:?}");
+        }
     }
 }

@@ -155,6 +155,7 @@ impl Slurm {
             }
         }
         *waited = waiting;
+        job::join_components(&mut snapshot.waiting);
         Ok(())
     }
 }
@@ -261,17 +262,20 @@ impl Scheduler for Slurm {
 
     /// Appends to the job's `AdminComment`, which survives a requeue.
     async fn notify_owner(&self, job: &Work, _: &str, text: &str) -> Result<(), SchedulerError> {
-        if job.handle.is_empty() {
+        // An update rejects the suffix of an array task, and changes only the task with this number.
+        // Source: `_job_post_update` in slurmrestd.
+        let number = job.handle.split('_').next().unwrap_or_default();
+        if number.is_empty() {
             return Ok(());
         }
-        let found: Vec<Job> = self.api.find(&["job", &job.handle]).await?;
-        let found = found.into_iter().find(|one| one.job_id.to_string() == job.handle);
+        let found: Vec<Job> = self.api.find(&["job", number]).await?;
+        let found = found.into_iter().find(|one| one.job_id.to_string() == number);
         let Some(Job { admin_comment: old, .. }) = found else { return Ok(()) };
         if old.contains(text) || old.len() > MAX_COMMENT_BYTES {
             return Ok(());
         }
         let separator = if old.is_empty() { "" } else { "; " };
-        self.api.set_admin_comment(&job.handle, &format!("{old}{separator}{text}")).await
+        self.api.set_admin_comment(number, &format!("{old}{separator}{text}")).await
     }
 
     async fn remove(&self, node: &str) -> Result<(), SchedulerError> {

@@ -264,3 +264,39 @@ async fn bad_credentials_and_outages_are_errors(cluster: &Cluster) {
     cluster.script("run", &["scontrol", "shutdown"]);
     assert!(matches!(slurm.snapshot().await, Err(SchedulerError::Failed(_))));
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn real_slurm_signals_one_array_task_and_lists_a_heterogeneous_job_as_one_gang() {
+    if let Some(why) = missing() {
+        navarch_testing::skip(why.trim_start_matches("SKIPPED: "));
+        return;
+    }
+    let mut cluster = Cluster::begin();
+    let slurm = cluster.client(cluster.folder.path().join("jwt.key"));
+    cluster.join("i-17");
+    until(&slurm, "joined", |seen| !seen.nodes.is_empty()).await;
+    cluster.submit("--gpus=1 --array=1-2 --comment=navarch:signal=B:USR1");
+    let snapshot = until(&slurm, "runs", |seen| node(seen).work.len() == 2).await;
+    let mut last = node(&snapshot).work.iter().find(|job| job.id == "job 1_2").unwrap().clone();
+    slurm.notify_owner(&last, "", "warned").await.unwrap();
+    assert!(cluster.run("scontrol show job 1_2").contains("warned"));
+    assert!(!cluster.run("scontrol show job 1_1").contains("warned"));
+    // A signal is lost if it arrives before the script has started.
+    for _ in 0..30 {
+        slurm.signal(&last).await.unwrap();
+        Clock::system().sleep(Duration::from_secs(1)).await;
+        if node(&slurm.snapshot().await.unwrap()).work.len() < 2 {
+            break;
+        }
+    }
+    assert_eq!(cluster.run("squeue --noheader --states=running --format=%i"), "1_1\n");
+
+    "999".clone_into(&mut last.handle);
+    slurm.signal(&last).await.unwrap();
+    slurm.notify_owner(&last, "", "a job that Slurm has forgotten is no error").await.unwrap();
+
+    cluster.submit("--gpus=1 : --gpus=1");
+    let waiting = slurm.snapshot().await.unwrap().waiting;
+    let parts: Vec<_> = waiting.iter().map(|one| (&*one.id, one.gang.unwrap().size)).collect();
+    assert_eq!(parts, [("job 3", Some(2)); 2]);
+}
