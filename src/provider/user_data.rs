@@ -198,7 +198,17 @@ fn cloud_config(files: &[File<'_>], command: &[&str]) -> String {
     let file = |(path, mode, content): &File<'_>| json!({ "path": path, "permissions": mode, "content": content });
     let files: Vec<_> = files.iter().map(file).collect();
     let config = json!({ "write_files": files, "runcmd": [command] });
-    format!("#cloud-config\n{config:#}\n")
+    let mut text = String::new();
+    for one in format!("#cloud-config\n{config:#}\n").chars() {
+        // JSON allows these characters unescaped. cloud-init's parser reads them as line breaks, or
+        // rejects the whole file. Source: `reader.py` of PyYAML.
+        if matches!(one, '\u{7f}'..='\u{9f}' | '\u{2028}' | '\u{2029}' | '\u{fffe}' | '\u{ffff}') {
+            let _ = write!(text, "\\u{:04x}", u32::from(one));
+        } else {
+            text.push(one);
+        }
+    }
+    text
 }
 
 #[cfg(test)]
@@ -247,6 +257,13 @@ mod tests {
             let text = compose(&plain, &provider(kind), "i-1", &group());
             assert!(text.starts_with(begins) && text.contains(PLACEHOLDER), "{kind}: {text}");
         }
+    }
+
+    #[test]
+    fn cloud_config_escapes_the_characters_of_a_join_script_that_yaml_does_not_preserve() {
+        let pool = PoolSpec { join_script: "# é\u{80}\u{2028}".into(), ..PoolSpec::default() };
+        let text = compose(&pool, &provider("aws"), "i-1", &group());
+        assert!(text.contains("# é\\u0080\\u2028"), "{text}");
     }
 
     #[test]
