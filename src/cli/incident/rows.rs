@@ -29,7 +29,12 @@ fn state(incident: &Incident) -> Cell {
     Cell::styled(text::state(incident), style)
 }
 
+fn is_unobserved(incident: &Incident) -> bool {
+    incident.downtime_ms == 0 && incident.unobserved_ms > 0
+}
+
 fn incident_fields(one: &Incident) -> Vec<(&'static str, String)> {
+    let known = |value: String| if is_unobserved(one) { String::new() } else { value };
     let seconds = |ms: u64| plain(ms as f64 / 1_000.0);
     let of_gpus = |field: fn(&GpuInfo) -> String| {
         joined(one.faults.iter().flat_map(|fault| &fault.gpu).map(field))
@@ -53,12 +58,12 @@ fn incident_fields(one: &Incident) -> Vec<(&'static str, String)> {
         ("ended_at", time(one.ended_at)),
         ("state", text::state(one).to_owned()),
         ("outages", one.outages.to_string()),
-        ("downtime_seconds", seconds(one.downtime_ms)),
-        ("failure_seconds", seconds(one.failure_ms)),
+        ("downtime_seconds", known(seconds(one.downtime_ms))),
+        ("failure_seconds", known(seconds(one.failure_ms))),
         ("job_wait_seconds", seconds(one.job_wait_ms)),
         ("unobserved_seconds", seconds(one.unobserved_ms)),
-        ("lost_gpu_hours", plain(one.lost_gpu_hours)),
-        ("estimated_dollars", plain(one.estimated_dollars)),
+        ("lost_gpu_hours", known(plain(one.lost_gpu_hours))),
+        ("estimated_dollars", known(plain(one.estimated_dollars))),
         ("repairs", repairs(one)),
         ("jobs", joined(one.jobs.iter().map(describe_job))),
         ("ticket", one.ticket.clone()),
@@ -90,7 +95,7 @@ impl Record for Incident {
     }
 
     fn cells(&self, _: u64) -> Vec<Cell> {
-        let is_unknown = self.downtime_ms == 0 && self.unobserved_ms > 0;
+        let is_unknown = is_unobserved(self);
         let known =
             |value: String| Cell::from(if is_unknown { "unknown".to_owned() } else { value });
         vec![
@@ -255,5 +260,20 @@ impl Record for RepairTotal {
             [self.lasted, self.failed, self.pending, self.unknown].map(|one| one.to_string());
         let rate = self.lasted_percent.map(|percent| format!("{percent:.0}%")).unwrap_or_default();
         [self.name()].into_iter().chain(counts).chain([rate]).map(Cell::from).collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn csv_of_an_unobserved_incident_has_an_empty_downtime_instead_of_zero() {
+        for (unobserved_ms, expected) in [(0, "0"), (5_000, "")] {
+            let fields = incident_fields(&Incident { unobserved_ms, ..Incident::default() });
+            for name in ["downtime_seconds", "lost_gpu_hours"] {
+                assert!(fields.contains(&(name, expected.to_owned())), "{fields:?}");
+            }
+        }
     }
 }
