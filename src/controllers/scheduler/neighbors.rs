@@ -24,7 +24,7 @@ impl SchedulerView {
             {
                 seen.ownership.driver_upgrade = None;
             } else {
-                let reason = "the GPU Operator is upgrading the driver";
+                let reason = "the GPU Operator is upgrading the driver or reconfiguring the GPUs";
                 seen.cordoned_by_others.iter_mut().for_each(|text| reason.clone_into(text));
                 seen.maintenance = Some(reason.to_owned());
             }

@@ -162,11 +162,9 @@ impl<'a> Gangs<'a> {
         let declared = members.and_then(|members| members.declared);
         let is_gang = declared.map_or(group_key(pod).is_some(), |size| size > 1);
         let Some(members) = members.filter(|_| is_gang) else {
-            // Another scheduler may group Pods in ways that Navarch cannot see.
-            let is_default = matches!(&*pod.spec.scheduler_name, "" | "default-scheduler");
             return Membership {
                 id: id(owner_key(pod)),
-                gang: (declared.is_none() && !is_default).then(Gang::default),
+                gang: (declared.is_none() && pod.spec.may_be_grouped()).then(Gang::default),
                 rank: Rank::default(),
                 is_refused: false,
                 is_incomplete: false,

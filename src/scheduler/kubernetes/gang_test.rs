@@ -158,3 +158,13 @@ fn fuzz_gangs_and_queued_jobs_need_at_most_one_machine_for_each_pod() {
         .seed(seed.as_str())
         .check(|input| drop(evaluate(input)));
 }
+
+#[test]
+fn pod_in_a_group_of_the_default_scheduler_may_be_part_of_a_gang() {
+    for (field, expected) in [("schedulingGroup", true), ("workloadRef", true), ("other", false)] {
+        let mut pod = pending("Job", "Unschedulable", "");
+        pod["spec"][field] = json!({ "podGroupName": "llm" });
+        let snapshot = build(&[], &read(&[pod]), &Queued::default(), None, 0);
+        assert_eq!(snapshot.waiting[0].gang.is_some(), expected, "{field}");
+    }
+}

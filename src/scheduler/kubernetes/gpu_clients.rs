@@ -19,12 +19,14 @@ use super::{
 use crate::{DevicePlugin, GpuClients, Resources, SchedulerError, Work};
 
 const PLUGIN_LABEL: &str = "nvidia.com/gpu.deploy.device-plugin";
-/// The labels of the daemons that prevent a GPU reset. Source: "Janitor Support for GPU Reset" in
-/// NVIDIA/NVSentinel.
-const LABELS: [&str; 4] = [
+/// The labels of the daemons that prevent a GPU reset. Source: "GPU Operator modes" in the Janitor
+/// documentation of NVIDIA/NVSentinel.
+const LABELS: [&str; 6] = [
     PLUGIN_LABEL,
     "nvidia.com/gpu.deploy.dcgm",
     "nvidia.com/gpu.deploy.dcgm-exporter",
+    "nvidia.com/gpu.deploy.dcgm-dra",
+    "nvidia.com/gpu.deploy.dcgm-exporter-dra",
     "nvidia.com/gpu.deploy.gpu-feature-discovery",
 ];
 const ENABLED: &str = "true";

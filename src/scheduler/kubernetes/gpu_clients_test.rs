@@ -78,3 +78,12 @@ fn gpus_that_are_not_allocatable_are_counted_without_access_to_resource_slices()
         assert_eq!((node.gpu_clients.withheld, node.gpus), expected);
     }
 }
+
+#[test]
+fn dcgm_is_also_paused_in_a_cluster_with_dynamic_resource_allocation() {
+    for key in ["nvidia.com/gpu.deploy.dcgm-dra", "nvidia.com/gpu.deploy.dcgm-exporter-dra"] {
+        let labels = serde_json::from_value(json!({ key: "true" })).unwrap();
+        let paused = json!({ key: "paused-by-navarch-f1" });
+        assert_eq!(changed_labels(&labels, Some("f1")), Some(paused));
+    }
+}

@@ -24,10 +24,11 @@ const GKE_FAULT: &str = "cloud.google.com/fault-behavior";
 const GKE_STATUS: &str = "cloud.google.com/report-and-replace-status";
 /// Source: `pkg/upgrade/consts.go` of NVIDIA/k8s-operator-libs.
 const UPGRADE_STATE: &str = "nvidia.com/gpu-driver-upgrade-state";
-/// The value with which NVIDIA/k8s-driver-manager stops the driver's clients.
-const PAUSED: &str = "paused-for-driver-upgrade";
+/// Part of the values with which the Operator stops the driver's clients, including the chart's
+/// agent. Sources: `maybeSetPaused` in NVIDIA/k8s-driver-manager and in NVIDIA/mig-parted.
+const PAUSED: &str = "paused-for-";
 
-/// Returns the phase of the GPU Operator's driver upgrade, if one is running.
+/// Returns the phase of the GPU Operator's driver upgrade or MIG change, if one is running.
 pub(super) fn driver_upgrade(
     labels: &BTreeMap<String, String>,
     is_cordoned: bool,
@@ -145,7 +146,9 @@ mod tests {
             ("upgrade-required", "true", false, None),
             ("upgrade-done", "false", true, None),
             ("upgrade-failed", PAUSED, true, None),
-            ("", PAUSED, false, Some(DriverUpgrade::Running)),
+            ("", "paused-for-driver-upgrade", false, Some(DriverUpgrade::Running)),
+            ("upgrade-done", "paused-for-mig-change", false, Some(DriverUpgrade::Running)),
+            ("", "paused-by-navarch-f1", false, None),
             ("drain-required", "true", true, Some(DriverUpgrade::Running)),
             ("pod-restart-required", PAUSED, false, Some(DriverUpgrade::Running)),
             ("pod-restart-required", PAUSED, true, Some(DriverUpgrade::StartingDaemons)),

@@ -1,7 +1,7 @@
 use std::collections::BTreeMap;
 
 use jiff::{SignedDuration, Timestamp};
-use serde::Deserialize;
+use serde::{Deserialize, de::IgnoredAny};
 
 use super::{
     gang::GangKeys,
@@ -92,7 +92,9 @@ pub(super) struct Spec {
     overhead: Resources,
     resource_claims: Vec<PodClaim>,
     pub tolerations: Vec<Toleration>,
-    pub scheduler_name: String,
+    scheduler_name: String,
+    scheduling_group: Option<IgnoredAny>,
+    workload_ref: Option<IgnoredAny>,
     pub priority: i64,
     active_deadline_seconds: Option<u64>,
     termination_grace_period_seconds: Option<i64>,
@@ -405,6 +407,15 @@ impl Pod {
 }
 
 impl Spec {
+    /// Returns whether the Pod may be in a gang that Navarch cannot see: that of an unknown
+    /// scheduler, or of kube-scheduler itself. Sources: "Scheduling Group" and "Workload Reference",
+    /// Kubernetes documentation.
+    pub(super) fn may_be_grouped(&self) -> bool {
+        !matches!(&*self.scheduler_name, "" | "default-scheduler")
+            || self.scheduling_group.is_some()
+            || self.workload_ref.is_some()
+    }
+
     pub(super) fn has_devices(&self) -> bool {
         let containers = self.containers.iter().chain(&self.init_containers);
         !self.resource_claims.is_empty()
