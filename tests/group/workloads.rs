@@ -208,3 +208,23 @@ async fn workload_webhook_can_reject_a_drain_and_is_still_notified_after_leader_
     let nodes: Vec<String> = workloads.health().into_iter().map(|(_, node)| node).collect();
     assert_eq!(nodes, ["ill", "busy"], "notifications must arrive in order");
 }
+
+#[tokio::test]
+async fn command_that_waits_for_a_drain_reports_a_second_drain() {
+    let turn = Turn::take().await;
+    let address = Workloads::default().serve().await;
+    let group = Group::start(&turn.host, options(&address)).await.unwrap();
+    register(&group.client().unwrap(), "idle").await;
+    let log = tempfile::NamedTempFile::new().unwrap();
+    let mut command = tokio::process::Command::new(env!("CARGO_BIN_EXE_navarch"));
+    command.args(["drain", "idle", "--wait"]).env("NAVARCH_SERVER", group.address(0));
+    command.env("XDG_CONFIG_HOME", "/nonexistent").stderr(log.reopen().unwrap());
+    let _waiting = command.kill_on_drop(true).spawn().unwrap();
+    until(&turn.host, "the note about the deadline", LIMIT, || async {
+        succeed(group.address(0), "drain idle --deadline 9h").await;
+        let text = std::fs::read_to_string(log.path()).unwrap();
+        if text.contains("has renewed the drain") { Ok(()) } else { Err(text) }
+    })
+    .await
+    .unwrap();
+}

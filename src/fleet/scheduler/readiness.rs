@@ -76,12 +76,6 @@ impl FleetState {
             && node.unusable().is_none()
     }
 
-    /// Returns whether jobs can start on the node: it is serving, and is not cordoned.
-    #[doc(hidden)]
-    pub fn accepts_jobs(&self, node: &Node) -> bool {
-        self.node_state(node, false).is_in_service()
-    }
-
     /// Returns how long a node may stay unusable for its scheduler, in milliseconds. Returns `None`
     /// if the pool is not required to join the scheduler, because a fleet-wide scheduler also
     /// covers pools whose machines do other work. Even there, a new machine must join if the one
