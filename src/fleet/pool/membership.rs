@@ -28,12 +28,6 @@ impl Node {
         &self.selected_by
     }
 
-    /// Returns whether several pools claim the node, or it cannot move to its new pool yet.
-    #[doc(hidden)]
-    pub fn is_disputed(&self) -> bool {
-        self.is_disputed
-    }
-
     fn membership(&self) -> Membership {
         let (pool, selected_by) = (self.pool.clone(), self.selected_by.to_vec());
         Membership { pool, selected_by, is_disputed: self.is_disputed }
