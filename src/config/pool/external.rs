@@ -58,6 +58,10 @@ pub(super) fn is_used(pool: &PoolSpec, key: &KeyInfo) -> bool {
 
 /// Reads an external pool over the values that it inherits.
 pub(super) fn read(section: &Section<'_>, inherited: PoolSpec) -> PoolSpec {
+    // Without a valid block, the kind of pool and its required keys are unknown.
+    if section.free_section("external").is_none() {
+        return inherited;
+    }
     for key in POOL.names().into_iter().filter(|key| !SHARED_KEYS.contains(key)) {
         let message = match key {
             _ if !section.has(key) => continue,

@@ -105,6 +105,12 @@ mod tests {
     }
 
     #[test]
+    fn external_that_is_not_a_map_demands_no_keys_for_launches() {
+        let text = refusal("pools: {p: {external: true}}");
+        assert!(text.contains("expected a map") && !text.contains("missing"), "{text}");
+    }
+
+    #[test]
     fn replace_method_without_its_settings_is_rejected() {
         for (text, expected) in [
             (pool("replace: label"), "replace_label: missing"),
