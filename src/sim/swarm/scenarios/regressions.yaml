@@ -2126,3 +2126,20 @@ events: [
   {at: 3743, target: 18, fault: {kind: jobs, count: 4}},
   {at: 3772, target: 0, fault: {kind: gang, nodes: 3, lasts: 57600, returns_every: null}},
   ]
+---
+seed: 431
+level: 3
+duration: 14400
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 5, nodes: 9, max_nodes: 11, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
+events: [
+  {at: 600, target: 39, command: {kind: rollout, action: reset-gpu, max_unavailable: 4, max_surge: null, deadline: null}},
+  ]
+---
+seed: 463
+level: 3
+duration: 14400
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 8, nodes: 8, max_nodes: 10, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: cordon, replace: manual, selects: false}}, {min_nodes: 4, nodes: 4, max_nodes: 4, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: manual, selects: false}}]}
+events: [
+  {at: 5723, target: 17, fault: {kind: notice, notice: maintenance, lead: 3600, withdrawn_after: null}},
+  {at: 5763, target: 17, fault: {kind: dead-machine, fixed_by: reboot}},
+  ]
