@@ -1,7 +1,8 @@
 //! Tests of scheduler nodes that are ambiguous, missing or unexpected.
 
 use navarch_proto::fleet::{
-    ApplyFleetSpec, DeclareLost, FailInstance, FailureKind, FleetSpec, proposal::Kind,
+    ApplyFleetSpec, DeclareLost, DrainNode, FailInstance, FailureKind, FleetSpec,
+    RecordTermination, TerminateInstance, proposal::Kind,
 };
 
 use super::scheduling_test::{Fixture, world};
@@ -180,5 +181,59 @@ async fn scale_down_keeps_an_unregistered_machine_that_may_be_an_unidentified_bu
         world.poll().await;
         world.scale_down();
         assert_eq!(world.fleet.instance("i2").is_live(), !jobs.is_empty());
+    }
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn drain_of_an_unmatched_node_waits_for_every_busy_node_that_may_be_its_machine() {
+    for (node_id, partition, gpus, expected) in [
+        ("standalone", "", 8, "draining"),
+        ("standalone", "", 0, "drained"),
+        ("m-i1", "", 8, "draining"),
+        ("m-i1", "other", 8, "drained"),
+    ] {
+        let mut world = world(1, 0);
+        configure(&world, |spec| {
+            spec.pools[0].workload.get_or_insert_default().partition = partition.to_owned();
+        });
+        world.fleet.register("standalone", "z1", None);
+        world.slurm.change("n1", |node| {
+            node.machine_ids.clear();
+            (node.partitions, node.gpus) = (vec!["batch".to_owned()], Some(gpus));
+        });
+        let drain = DrainNode { node_id: node_id.to_owned(), ..DrainNode::default() };
+        world.fleet.accept(Kind::DrainNode(drain));
+        for (jobs, state) in [(&["job 17"][..], expected), (&[], "drained")] {
+            world.slurm.run("n1", jobs);
+            for _ in 0..10 {
+                world.poll().await;
+            }
+            assert_eq!(world.state(node_id), state, "{node_id} {partition} {gpus} {jobs:?}");
+        }
+    }
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn node_that_outlives_its_machine_is_cordoned_once_and_released_for_the_next_machine() {
+    for is_resumed in [false, true] {
+        let mut world = joined(1).await;
+        world.slurm.change("n1", |node| node.is_dynamic = false);
+        let instance_id = "i1".to_owned();
+        let end = TerminateInstance { instance_id: instance_id.clone(), ..Default::default() };
+        world.fleet.accept(Kind::TerminateInstance(end));
+        world.fleet.accept(Kind::RecordTermination(RecordTermination { instance_id, ended_ms: 0 }));
+        for is_refused in [true, false] {
+            world.slurm.refuse_writes(is_refused);
+            world.poll().await;
+            assert_eq!(world.slurm.take_calls(), ["hold n1: its machine is gone"]);
+        }
+        if is_resumed {
+            world.slurm.change("n1", |node| node.cordoned_by_us = None);
+        } else {
+            world.fleet.running("i2", "a");
+            world.slurm.change("n1", |node| node.machine_ids = vec!["i2".to_owned()]);
+        }
+        world.poll().await;
+        assert_eq!(world.slurm.take_calls().concat(), if is_resumed { "" } else { "release n1" });
     }
 }

@@ -14,7 +14,8 @@
 //! | `evictions` | which jobs are signaled or evicted, and when |
 //! | `job_notices` | records what happens to jobs, and notifies their owners |
 //! | `scheduler_nodes` | the controller that polls each scheduler |
-//! | `pass` | one poll: syncs cordons and drains, and removes terminated nodes |
+//! | `pass` | one poll: syncs cordons and drains |
+//! | `vacated` | removes or cordons the scheduler nodes of terminated machines |
 //! | `readiness` | failed launches and faults of nodes that the scheduler cannot use |
 //! | `automatic_cordons` | ends a health check's cordon after a repair |
 //! | `gpu_clients` | pauses the GPU Operator's daemons during a reset |
@@ -54,6 +55,7 @@ pub(crate) mod scheduler_nodes;
 pub(crate) mod schedulers;
 pub(crate) mod silences;
 mod testimony;
+mod vacated;
 pub(crate) mod view;
 mod waste;
 pub(crate) mod workload;

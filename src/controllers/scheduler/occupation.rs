@@ -1,4 +1,4 @@
-use navarch_fleet::{Cause, FleetState, Instance, Node, describe_jobs};
+use navarch_fleet::{Cause, FleetState, Instance, Node, PoolName, describe_jobs};
 use navarch_scheduler::{SchedulerNode, Work};
 
 use super::{
@@ -114,7 +114,7 @@ impl SchedulerView {
         Some(format!("{} node {} is protected, because {why}", self.name, seen.name))
     }
 
-    /// Returns an unidentified busy scheduler node in the instance's pool that may be its machine.
+    /// Returns an unidentified busy scheduler node that may be the instance's machine.
     pub(super) fn busy_alias(
         &self,
         fleet: &FleetState,
@@ -124,11 +124,13 @@ impl SchedulerView {
         let is_other = |id: &String| {
             fleet.find_instance(id).is_some_and(|one| one.id != instance.id && one.is_live())
         };
-        self.busy_since(fleet, Some(instance)).find(|seen| {
+        let pool = instance.pool.as_str();
+        let of_pool = self.busy_since(fleet, Some(instance)).find(|seen| {
             seen.is_responding
-                && is_of_pool(fleet, instance.pool.as_str(), seen)
+                && is_of_pool(fleet, pool, seen)
                 && !seen.machine_ids.iter().any(is_other)
-        })
+        });
+        of_pool.or_else(|| self.busy_anywhere(fleet, Some(pool), Some(instance)))
     }
 
     /// Returns the busy scheduler node of a machine whose agent has not registered.
@@ -174,15 +176,47 @@ impl SchedulerView {
         self.busy_since(fleet, fleet.instance_of(node).map(|one| &**one))
     }
 
-    /// Returns an unmatched busy scheduler node that could be this node's machine, and that is in
-    /// the pool's partition or has the pool's labels.
+    /// Returns an unmatched busy scheduler node that could be this node's machine.
     pub(super) fn unmatched_busy_node(
         &self,
         fleet: &FleetState,
         node: &Node,
     ) -> Option<&SchedulerNode> {
-        let pool = node.pool.as_ref()?.as_str();
-        self.possible_aliases(fleet, node).find(|seen| is_of_pool(fleet, pool, seen))
+        let pool = node.pool.as_ref().map(PoolName::as_str);
+        let of_pool = self
+            .possible_aliases(fleet, node)
+            .find(|seen| pool.is_some_and(|pool| is_of_pool(fleet, pool, seen)));
+        // The name of such a node did match, until the scheduler removed it.
+        let was_removed = self.unlisted.contains(node.id.as_str())
+            || (node.has_joined_scheduler() && node.is_lost());
+        if of_pool.is_some() || was_removed {
+            return of_pool;
+        }
+        self.busy_anywhere(fleet, pool, fleet.instance_of(node).map(|one| &**one))
+    }
+
+    /// Returns any unidentified busy node that may have GPUs, unless `pool` has a partition or labels
+    /// that narrow the search. Source of the scenario: SlinkyProject/slurm-operator#79.
+    fn busy_anywhere(
+        &self,
+        fleet: &FleetState,
+        pool: Option<&str>,
+        instance: Option<&Instance>,
+    ) -> Option<&SchedulerNode> {
+        let found = self.busy_since(fleet, instance).find(|seen| {
+            seen.is_responding
+                && seen.gpus != Some(0)
+                && !seen.machine_ids.iter().any(|id| fleet.find_instance(id).is_some())
+        })?;
+        let Some(spec) = pool.and_then(|pool| fleet.pool_spec(pool)) else { return Some(found) };
+        let workload = spec.workload.iter().map(|one| (&one.partition, &one.node_labels));
+        let external = spec.external.iter().map(|one| (&one.partition, &one.node_selector));
+        let is_narrowed =
+            workload.chain(external).any(|(name, labels)| !name.is_empty() || !labels.is_empty());
+        // The default partition, which is the pool's name, may not exist.
+        let has_default =
+            || self.snapshot.nodes.iter().any(|one| is_of_pool(fleet, &spec.name, one));
+        (!is_narrowed && !has_default()).then_some(found)
     }
 
     /// Returns the busy scheduler nodes that match no fleet node, except those that joined before

@@ -31,6 +31,7 @@ use super::{
     readiness::{Joined, Observed},
     removals::Removals,
     schedulers::Schedulers,
+    vacated::Vacated,
     view::SchedulerView,
 };
 use crate::{
@@ -62,6 +63,7 @@ pub(super) struct Memory {
     notices: JobNotices,
     events: NodeEvents,
     removals: Removals,
+    vacated: Vacated,
     /// The proposals that remove the nodes that the current poll found to be gone.
     removed: Vec<Kind>,
     /// The index of the latest fleet event at the time of the last poll.
@@ -197,7 +199,7 @@ impl Pass {
     async fn follow(
         &mut self,
         fleet: &FleetState,
-        view: &SchedulerView,
+        view: &Arc<SchedulerView>,
         scheduler: &dyn Scheduler,
         report: &mut Report,
     ) {
@@ -246,7 +248,7 @@ impl Pass {
         steps.extend(records(fleet, node_records));
         steps.append(&mut self.memory.removed);
         let _ = self.leader.apply_steps(steps, report).await;
-        self.forget(view, scheduler, report).await;
+        self.memory.vacated.close(&self.leader, fleet, view, scheduler, report).await;
         if self.leader.check_lease().is_ok() {
             let fleet = self.leader.view().fleet;
             node_marks::update(&fleet, view, scheduler, report).await;
@@ -299,27 +301,6 @@ impl Pass {
             ..SchedulerNodeRecord::default()
         }));
         steps
-    }
-
-    /// Removes dynamic nodes whose machine is gone from the scheduler, which would otherwise keep
-    /// waiting for them.
-    async fn forget(&self, view: &SchedulerView, scheduler: &dyn Scheduler, report: &mut Report) {
-        let gone = view.gone.iter().filter_map(|index| view.snapshot.nodes.get(*index));
-        for seen in gone.filter(|seen| seen.is_dynamic) {
-            let removed = match self.leader.check_lease() {
-                Ok(()) => scheduler.remove(&seen.name).await,
-                Err(doubt) => Err(SchedulerError::Failed(doubt.to_string())),
-            };
-            match removed {
-                Ok(()) => report.steps += 1,
-                Err(why) => {
-                    let (name, node) = (view.name, &seen.name);
-                    report.fail(format!(
-                        "cannot remove {name} node {node}, whose machine is gone: {why}"
-                    ));
-                }
-            }
-        }
     }
 }
 
