@@ -21,8 +21,20 @@ pub(super) struct Finished {
 }
 
 impl Finished {
+    /// Components of a heterogeneous job that end together count as one job, because Slurm names a
+    /// failed node in each of them.
     pub(super) fn update(&mut self, jobs: &[Job]) {
-        self.jobs = jobs.iter().filter_map(finished).collect();
+        self.jobs.clear();
+        let mut positions = HashMap::new();
+        for job in jobs {
+            let Some((work, list)) = finished(job) else { continue };
+            let next = self.jobs.len();
+            let at = job.first_component().map_or(next, |id| *positions.entry(id).or_insert(next));
+            match self.jobs.get_mut(at).filter(|(first, _)| *first == work) {
+                Some((_, lists)) => *lists = format!("{lists},{list}"),
+                None => self.jobs.push((work, list)),
+            }
+        }
     }
 
     pub(super) fn record_set_down(&mut self, node: &str, now_ms: u64) {
@@ -99,6 +111,19 @@ mod tests {
             assert_eq!(finished.after(499_999), Vec::from_iter(expected), "{state}");
             assert!(finished.after(500_000).is_empty(), "{state}");
         }
+    }
+
+    #[test]
+    fn heterogeneous_job_that_loses_a_node_counts_as_one_failure() {
+        let mut finished = Finished::default();
+        finished.update(&[(7, "n[1-2]"), (0, "n3"), (7, "n3"), (0, "n3")].map(|(id, nodes)| {
+            job(json!({
+                "het_job_id": id, "job_state": ["NODE_FAIL"], "failed_node": "n3", "nodes": nodes,
+                "end_time": 500,
+            }))
+        }));
+        let sizes: Vec<_> = finished.after(0).iter().map(|work| work.nodes.len()).collect();
+        assert_eq!(sizes, [3, 1, 1]);
     }
 
     #[test]

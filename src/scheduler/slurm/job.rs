@@ -236,7 +236,7 @@ impl Job {
     }
 
     /// Returns the ID that stands for the whole job, if the job is heterogeneous.
-    fn first_component(&self) -> Option<u64> {
+    pub(super) fn first_component(&self) -> Option<u64> {
         self.het_job_id.0.filter(|id| *id > 0)
     }
 
