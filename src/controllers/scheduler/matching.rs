@@ -1,4 +1,5 @@
 use std::{
+    cell::LazyCell,
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
@@ -39,11 +40,12 @@ pub(super) fn view(
         }
     }
     keep_best(matches, &mut view.indexes, &mut snapshot.nodes, cordoned_before);
-    let hosts = hosts(fleet.nodes().filter(|node| {
+    let open = fleet.nodes().filter(|node| {
         is_live(node)
             && !view.indexes.contains_key(node.id.as_str())
             && fleet.notifier_of(node.pool.as_ref()) == Some(spec)
-    }));
+    });
+    let hosts = hosts(fleet, open);
     let by_host = |seen: &SchedulerNode| {
         let mut names = seen.hosts.iter().chain([&seen.name]);
         names.find_map(|name| hosts.get(&host_name(name))?.as_deref())
@@ -150,12 +152,26 @@ fn is_live(node: &Node) -> bool {
 
 /// Maps the host names and addresses of unmatched fleet nodes to their node IDs. A name that
 /// several nodes share maps to `None`.
+///
+/// The address of a machine that Navarch did not launch is left out if another agent reports it too,
+/// as on overlapping networks. Once its owner removed the machine, it would match a different one.
 pub(super) fn hosts<'a>(
+    fleet: &FleetState,
     open: impl Iterator<Item = &'a Arc<Node>>,
 ) -> BTreeMap<String, Option<String>> {
     let mut hosts: BTreeMap<String, Option<String>> = BTreeMap::new();
+    let reporters = LazyCell::new(|| by_address(fleet));
     for node in open {
-        let metadata = node.inventory().metadata.unwrap_or_default();
+        let mut metadata = node.inventory().metadata.unwrap_or_default();
+        let is_rival = |other: &&Node| {
+            other.id != node.id
+                && fleet.notifier_of(other.pool.as_ref()) == fleet.notifier_of(node.pool.as_ref())
+        };
+        if node.instance_id.is_none()
+            && reporters.get(&metadata.internal_ip).is_some_and(|all| all.iter().any(is_rival))
+        {
+            metadata.internal_ip.clear();
+        }
         // The ID of a machine that Navarch did not launch may be its name in Slurm.
         let id = if node.instance_id.is_none() { node.id.as_str() } else { "" };
         let names = BTreeSet::from([
@@ -169,6 +185,16 @@ pub(super) fn hosts<'a>(
         }
     }
     hosts
+}
+
+/// Groups the nodes that are not lost or terminated by their internal address.
+fn by_address(fleet: &FleetState) -> BTreeMap<String, Vec<&Node>> {
+    let mut all: BTreeMap<String, Vec<&Node>> = BTreeMap::new();
+    for node in fleet.nodes().filter(|node| is_live(node) && !node.is_lost()) {
+        let address = node.inventory().metadata.unwrap_or_default().internal_ip;
+        all.entry(address).or_default().push(node);
+    }
+    all
 }
 
 /// Normalizes a host name by removing its domain, because host names are not always reported with a

@@ -1,6 +1,7 @@
 //! Tests of scheduler nodes that are ambiguous, missing or unexpected.
 
-use navarch_proto::fleet::{
+use navarch_proto::api::{NodeMetadata, RegisterNodeRequest};
+use navarch_proto::fleet::{RegisterNode,
     ApplyFleetSpec, DeclareLost, DrainNode, FailInstance, FailureKind, FleetSpec,
     RecordTermination, TerminateInstance, proposal::Kind,
 };
@@ -235,5 +236,25 @@ async fn node_that_outlives_its_machine_is_cordoned_once_and_released_for_the_ne
         }
         world.poll().await;
         assert_eq!(world.slurm.take_calls().concat(), if is_resumed { "" } else { "release n1" });
+    }
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn address_that_two_agents_report_matches_no_scheduler_node() {
+    for (second_address, is_matched) in [("10.0.0.8", true), ("10.0.0.7", false)] {
+        let mut world = world(0, 0);
+        for (id, address) in [("first", "10.0.0.7"), ("second", second_address)] {
+            let (node_id, internal_ip) = (id.to_owned(), address.to_owned());
+            let metadata = Some(NodeMetadata { internal_ip, ..NodeMetadata::default() });
+            let request = Some(RegisterNodeRequest { node_id, metadata, ..Default::default() });
+            world.fleet.accept(Kind::RegisterNode(RegisterNode { request, ..Default::default() }));
+        }
+        world.slurm.join("second", "second");
+        world.slurm.join("other", "");
+        world.slurm.change("other", |node| node.hosts = vec!["10.0.0.7".to_owned()]);
+        let drain = DrainNode { node_id: "first".to_owned(), ..DrainNode::default() };
+        world.fleet.accept(Kind::DrainNode(drain));
+        world.poll().await;
+        assert_eq!(world.slurm.take_calls().concat().contains("hold other"), is_matched);
     }
 }

@@ -113,7 +113,7 @@ impl Members {
                     SchedulerAnswer::NotYet | SchedulerAnswer::Silent(_) => false,
                 }
         };
-        let hosts = hosts(fleet.nodes().filter(is_unplaced));
+        let hosts = hosts(fleet, fleet.nodes().filter(is_unplaced));
         for (position, seen) in view.snapshot.nodes.iter().enumerate() {
             if has_agent[position] || !seen.is_there {
                 continue;
