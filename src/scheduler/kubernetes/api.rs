@@ -273,8 +273,9 @@ pub(super) fn refused(reply: &Reply) -> SchedulerError {
         )),
         // Admission webhooks also return 403, but only RBAC denials contain "cannot".
         StatusCode::FORBIDDEN if detail.contains(" cannot ") => SchedulerError::Refused(format!(
-            "{detail}; to grant the permission, set the service account's namespace in the last \
-             line of deploy/kubernetes/scheduler.yaml and apply that file"
+            "{detail}; to grant the permission, raise the Helm chart's `mode`, or without the \
+             chart, set the service account's namespace in the last line of \
+             deploy/kubernetes/scheduler.yaml and apply that file"
         )),
         StatusCode::NOT_FOUND if status.code == 0 => SchedulerError::Refused(format!(
             "the server is not a Kubernetes API server ({detail}); correct `server` in the kubeconfig"

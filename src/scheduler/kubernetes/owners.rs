@@ -8,8 +8,9 @@ use serde_json::{Value, json};
 use super::{
     api::{Api, Status, refused},
     hold::{self, StoredNode},
+    pod::Pod,
 };
-use crate::{DriverUpgrade, OwnerRequest, SchedulerError};
+use crate::{DriverUpgrade, OwnerRequest, SchedulerError, SchedulerNode};
 
 /// The annotation with a hand-over's key, the label that it set, and that label's earlier value,
 /// separated by spaces. It shows that the request was made even after the owner removes the label.
@@ -27,6 +28,8 @@ const UPGRADE_STATE: &str = "nvidia.com/gpu-driver-upgrade-state";
 /// Part of the values with which the Operator stops the driver's clients, including the chart's
 /// agent. Sources: `maybeSetPaused` in NVIDIA/k8s-driver-manager and in NVIDIA/mig-parted.
 const PAUSED: &str = "paused-for-";
+/// The label that the Operator's validator selects.
+const VALIDATOR: &str = "nvidia.com/gpu.deploy.operator-validator";
 
 /// Returns the phase of the GPU Operator's driver upgrade or MIG change, if one is running.
 pub(super) fn driver_upgrade(
@@ -45,6 +48,18 @@ pub(super) fn driver_upgrade(
             clients.any(|(_, value)| value.contains(PAUSED)).then_some(DriverUpgrade::Running)
         }
         _ => Some(DriverUpgrade::Running),
+    }
+}
+
+/// Ends the phase that lifts Navarch's taint if `pod` is the validator of the new driver, so that the
+/// taint is back before the Operator uncordons the node. The other daemons are enabled together with
+/// the validator, and its test Pods bypass the scheduler. Source: the validator of NVIDIA/gpu-operator.
+pub(super) fn note_validator(node: &mut SchedulerNode, pod: &Pod) {
+    if pod.spec.node_selector.contains_key(VALIDATOR)
+        && !pod.is_terminating()
+        && node.labels.get(UPGRADE_STATE).is_some_and(|state| state == "validation-required")
+    {
+        node.ownership.driver_upgrade = Some(DriverUpgrade::Running);
     }
 }
 

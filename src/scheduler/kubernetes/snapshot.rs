@@ -10,6 +10,7 @@ use super::{
     gang::{self, Gangs},
     gpu_clients,
     node::Node,
+    owners,
     pod::Pod,
     queued::Queued,
     waiting,
@@ -81,6 +82,7 @@ fn add_pod(node: &mut SchedulerNode, pod: &Pod, now_ms: u64) {
         return;
     }
     gpu_clients::add_pod(&mut node.gpu_clients, pod, now_ms);
+    owners::note_validator(node, pod);
     let is_held = node.cordoned_by_us.is_some() || node.cordoned_by_others.is_some();
     match (pod.work(is_held, now_ms), &mut node.shape) {
         (Some(work), _) => {

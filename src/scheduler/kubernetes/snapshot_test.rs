@@ -4,7 +4,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
 use super::{devices::Devices, queued::Queued, snapshot::build};
-use crate::Snapshot;
+use crate::{DriverUpgrade, Snapshot};
 
 const NOW_MS: u64 = 1_795_773_600_000;
 
@@ -153,4 +153,21 @@ fn pending_pod_adds_demand_if_its_nominated_node_is_deleted_or_unresponsive() {
     assert!(!counts(&[node("True", json!({}))]));
     assert!(counts(&[node("Unknown", json!({}))]));
     assert!(counts(&[]));
+}
+
+#[test]
+fn driver_upgrade_needs_no_lifted_taint_once_the_new_drivers_validator_is_on_the_node() {
+    for (state, daemon, expected) in [
+        ("pod-restart-required", "operator-validator", DriverUpgrade::StartingDaemons),
+        ("validation-required", "driver", DriverUpgrade::StartingDaemons),
+        ("validation-required", "operator-validator", DriverUpgrade::Running),
+    ] {
+        let (mut node, mut pod) = (node("True", json!({})), pod("DaemonSet", json!({})));
+        node["metadata"]["labels"] = json!({ "nvidia.com/gpu-driver-upgrade-state": state });
+        node["spec"] = json!({ "unschedulable": true });
+        pod["spec"]["nodeName"] = json!("a");
+        pod["spec"]["nodeSelector"][format!("nvidia.com/gpu.deploy.{daemon}")] = json!("true");
+        let phase = snapshot(&[node], &[pod]).nodes[0].ownership.driver_upgrade;
+        assert_eq!(phase, Some(expected), "{state} {daemon}");
+    }
 }
