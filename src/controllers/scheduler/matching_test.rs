@@ -1,9 +1,9 @@
 //! Tests of scheduler nodes that are ambiguous, missing or unexpected.
 
 use navarch_proto::api::{NodeMetadata, RegisterNodeRequest};
-use navarch_proto::fleet::{RegisterNode,
+use navarch_proto::fleet::{
     ApplyFleetSpec, DeclareLost, DrainNode, FailInstance, FailureKind, FleetSpec,
-    RecordTermination, TerminateInstance, proposal::Kind,
+    RecordTermination, RegisterNode, TerminateInstance, proposal::Kind,
 };
 
 use super::scheduling_test::{Fixture, world};

@@ -17,13 +17,18 @@ struct Loss<'a> {
     is_unsettled: bool,
     /// The nodes that Navarch is draining, or may be about to drain.
     at_risk: Vec<&'a NodeId>,
+    /// The nodes that Navarch has cordoned in the scheduler.
+    cordoned: Vec<&'a NodeId>,
+    /// Whether an operation would return one of those nodes to service.
+    has_operation: bool,
 }
 
 /// Returns a warning for each pool that loses its workload system.
 ///
 /// # Errors
 ///
-/// Refuses a change that could end running jobs, unless it is forced or only previewed.
+/// Refuses a change that could end running jobs or strand a node in repair, unless it is forced or
+/// only previewed.
 pub(crate) fn check(
     fleet: &FleetState,
     wanted: &FleetSpec,
@@ -37,10 +42,18 @@ pub(crate) fn check(
             "drains of {whose} will no longer ask the current {} notifier for running jobs",
             loss.system
         );
-        match loss.victims() {
+        match list(&loss.at_risk) {
             None => warnings.push(change),
             Some(victims) => dangers.push(format!("{change}, which may end the jobs on {victims}")),
         }
+        let messages = if loss.has_operation { &mut dangers } else { &mut warnings };
+        messages.extend(list(&loss.cordoned).map(|nodes| {
+            format!(
+                "Navarch can no longer undo its cordon and other changes on {nodes} through the \
+                 current {} notifier",
+                loss.system
+            )
+        }));
     }
     if !force && !dry_run && !dangers.is_empty() {
         return Err(Status::failed_precondition(format!(
@@ -54,14 +67,12 @@ pub(crate) fn check(
     Ok(warnings)
 }
 
-impl Loss<'_> {
-    /// Names the machines whose jobs could be ended, if there are any.
-    fn victims(&self) -> Option<String> {
-        let named: Vec<_> = self.at_risk.iter().take(NAMED_NODES).map(|id| id.as_str()).collect();
-        match self.at_risk.len() - named.len() {
-            0 => (!named.is_empty()).then(|| named.join(", ")),
-            more => Some(format!("{} and {more} more", named.join(", "))),
-        }
+/// Names the first of these nodes, if there are any.
+fn list(nodes: &[&NodeId]) -> Option<String> {
+    let named: Vec<_> = nodes.iter().take(NAMED_NODES).map(|id| id.as_str()).collect();
+    match nodes.len() - named.len() {
+        0 => (!named.is_empty()).then(|| named.join(", ")),
+        more => Some(format!("{} and {more} more", named.join(", "))),
     }
 }
 
@@ -95,7 +106,13 @@ fn find<'a>(fleet: &'a FleetState, wanted: &FleetSpec) -> BTreeMap<Option<&'a st
             system: &before.r#type,
             is_unsettled: old.is_some_and(|old| is_unsettled(fleet, wanted, old, new)),
             at_risk: Vec::new(),
+            cordoned: Vec::new(),
+            has_operation: false,
         });
+        if node.scheduler.as_ref().is_some_and(|status| status.cordoned_by_us) {
+            loss.cordoned.push(&node.id);
+            loss.has_operation |= node.operation().is_some();
+        }
         if (loss.is_unsettled && node.instance_id.is_some()) || is_at_risk(fleet, node) {
             loss.at_risk.push(&node.id);
         }

@@ -1,4 +1,7 @@
-use navarch_proto::fleet::{DrainNode, FleetSpec, KubernetesSpec, NotifierSpec, proposal::Kind};
+use navarch_proto::fleet::{
+    CordonNode, CreateOperation, DrainNode, FleetSpec, KubernetesSpec, NotifierSpec,
+    RecordSchedulerNodes, SchedulerNodeRecord, proposal::Kind,
+};
 
 use super::check;
 use crate::operator::instance::held_machines_test::{accept, fleet_with, spec};
@@ -73,4 +76,20 @@ async fn workload_system_cannot_be_dropped_by_a_change_that_may_also_remove_mach
     removed.pools.clear();
     let warnings = check(&store.view().fleet, &removed, false, false).unwrap();
     assert_eq!(warnings, [""; 0], "a pool that is removed keeps its workload system");
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn dropping_a_scheduler_warns_of_its_cordons_and_is_refused_for_those_of_operations() {
+    let (store, id) = (fleet_with(with(kubernetes("a"), None)), || "m1".to_owned());
+    let outcome = || check(&store.view().fleet, &with(None, None), false, false);
+    accept(&store, Kind::CordonNode(CordonNode { node_id: id(), ..Default::default() }));
+    let record = SchedulerNodeRecord { node_id: id(), cordoned_by_us: true, ..Default::default() };
+    let records = RecordSchedulerNodes { nodes: vec![record], joined: Vec::new() };
+    accept(&store, Kind::RecordSchedulerNodes(records));
+    let expected = "no longer undo its cordon and other changes on m1 through";
+    assert!(outcome().unwrap().concat().contains(expected));
+    let (cause, action) = ("operator".to_owned(), "replace".to_owned());
+    let replace = CreateOperation { node_id: id(), cause, action, ..Default::default() };
+    accept(&store, Kind::CreateOperation(replace));
+    assert!(outcome().unwrap_err().message().contains(expected));
 }

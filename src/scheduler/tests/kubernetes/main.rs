@@ -335,7 +335,8 @@ async fn auth_errors_include_remedy(cluster: &Cluster) {
     cluster.revoke_permissions().await;
     let refused = scheduler.snapshot().await.unwrap_err();
     assert!(
-        has_remedy(&refused, "deploy/kubernetes/scheduler.yaml and apply that file") && has_remedy(&refused, "the Helm chart's `mode`"),
+        has_remedy(&refused, "deploy/kubernetes/scheduler.yaml and apply that file")
+            && has_remedy(&refused, "the Helm chart's `mode`"),
         "{refused}"
     );
 }
