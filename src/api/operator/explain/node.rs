@@ -324,7 +324,7 @@ mod tests {
                 }));
             }
             let now = store.log_time();
-            let explained = explain(&store.view().fleet, "n", now).unwrap();
+            let explained = explain(&store.view().fleet, "n", &Default::default(), now).unwrap();
             let health = explained.findings.iter().find(|one| one.topic == "health").unwrap();
             let expected =
                 format!("healthy in its latest report, but marked unhealthy by fatal-xid{advice}");
