@@ -94,10 +94,15 @@ pub(crate) fn cost_warnings(fleet: &FleetState) -> Vec<String> {
         let unpriced = HourlyCost::of_pool(fleet, name).unpriced;
         if unpriced > 0 {
             let left_out = left_out(unpriced);
-            let key = fleet
-                .external_pool(name)
-                .map_or("the provider's `prices`", |_| "`external.price_per_hour`");
-            warnings.push(format!("the cost budget of pool {name} {left_out}; set {key}"));
+            let first = fleet.billed_in_pool(name).find(|one| fleet.price_of(one).is_none());
+            let provider = first.and_then(|one| fleet.provider_spec(one.provider.as_str()));
+            let remedy = match provider.map(|spec| spec.r#type.as_str()) {
+                None => "set `external.price_per_hour`",
+                Some("aws" | "gcp" | "kubernetes") => "set the provider's `prices`",
+                Some("static") => "set each host's `price_per_hour` before its launch",
+                Some(_) => "the provider must report `price_per_hour` at the launch",
+            };
+            warnings.push(format!("the cost budget of pool {name} {left_out}; {remedy}"));
         }
         // No price can help a machine whose market is not recorded, such as an adopted one.
         let lacks_market_price = fleet.billed_in_pool(name).any(|one| {

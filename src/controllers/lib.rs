@@ -159,6 +159,7 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
             .with_schedulers(schedulers.clone()),
         ),
         Box::new(scheduler::silences::Silences {
+            providers: Arc::clone(providers),
             liveness: Arc::clone(liveness),
             missing_instances: missing_instances.clone(),
             schedulers: schedulers.clone(),

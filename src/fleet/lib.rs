@@ -157,7 +157,7 @@ pub use pool::{
     metrics::{PoolMetrics, ReportedValue},
     mode::Mode,
     model::{Pool, PoolCounts},
-    spares::spares_summary,
+    spares::{spares_shortfall, spares_summary},
 };
 #[doc(hidden)]
 pub use problem::model::{Problem, ProblemKind};

@@ -149,6 +149,14 @@ pub trait Provider: Send + Sync {
         Ok(Vec::new())
     }
 
+    /// Returns whether the machine was powered off when it was last listed. Such a machine has the
+    /// state `Running`, because it still has to be terminated.
+    #[doc(hidden)]
+    fn is_stopped(&self, provider_ref: &str) -> bool {
+        let _ = provider_ref;
+        false
+    }
+
     /// Returns why the provider abandoned a launch or terminated a machine, if it reports a reason.
     async fn end_reason(&self, provider_ref: &str) -> Option<ProviderError> {
         let _ = provider_ref;

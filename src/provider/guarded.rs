@@ -83,6 +83,10 @@ impl Provider for Guarded {
         self.provider.scaling_groups()
     }
 
+    fn is_stopped(&self, provider_ref: &str) -> bool {
+        self.provider.is_stopped(provider_ref)
+    }
+
     fn has_topology(&self) -> bool {
         self.provider.has_topology()
     }

@@ -74,6 +74,7 @@ mod order;
 #[doc(hidden)]
 pub mod set_up;
 mod static_hosts;
+mod stopped;
 #[doc(hidden)]
 pub mod timestamp;
 #[doc(hidden)]

@@ -40,6 +40,8 @@ const HELPER_ACTIONS: [&str; 3] = ["reset-gpu", "reboot", "upgrade-agent"];
 const INSTALL: &str = include_str!("install_agent.sh");
 pub(super) const INSTALL_PATH: &str = "/etc/navarch/install-agent";
 const JOIN: &str = include_str!("join.sh");
+/// How long a join script may run before it holds its node, unless the pool sets `join_timeout`.
+const JOIN_MINUTES: u64 = 20;
 const JOIN_PATH: &str = "/etc/navarch/join";
 
 /// The information that a new machine needs to connect to the group.
@@ -124,7 +126,7 @@ pub fn compose(
             if !pool.join_script.is_empty() {
                 let _ = write!(options, " --check {JOIN_SCRIPT}={JOIN_PATH}");
                 command.push("join");
-                join = join_files(&pool.join_script, &variables);
+                join = join_files(pool, &variables);
             }
             let mut files = files(&servers, node_id, &options, &pool.agent_package, &group.ca);
             files.extend(join);
@@ -172,15 +174,21 @@ fn files<'a>(
 
 /// Returns a join script, its environment, and the program that runs it. Only root may read the
 /// script, because it may contain secrets.
-fn join_files<'a>(script: &'a str, variables: &[(&str, String)]) -> Vec<File<'a>> {
+fn join_files<'a>(pool: &'a PoolSpec, variables: &[(&str, String)]) -> Vec<File<'a>> {
+    let timeout_ms = pool.workload.as_ref().map(|one| one.join_timeout_ms).filter(|ms| *ms > 0);
+    let minutes = timeout_ms.map_or(JOIN_MINUTES, |ms| ms.div_ceil(60_000));
     let mut environment = String::new();
     for (name, value) in variables {
         let _ = writeln!(environment, "{name}={}", quoted(value));
     }
     vec![
-        ("/etc/navarch/join-script", "0700", script.into()),
+        ("/etc/navarch/join-script", "0700", pool.join_script.as_str().into()),
         ("/etc/navarch/join.env", "0600", environment.into()),
-        (JOIN_PATH, "0755", without_comments(JOIN).into()),
+        (
+            JOIN_PATH,
+            "0755",
+            without_comments(JOIN).replace("@MINUTES@", &minutes.to_string()).into(),
+        ),
     ]
 }
 
@@ -257,6 +265,29 @@ mod tests {
             let text = compose(&plain, &provider(kind), "i-1", &group());
             assert!(text.starts_with(begins) && text.contains(PLACEHOLDER), "{kind}: {text}");
         }
+    }
+
+    #[test]
+    fn join_check_fails_while_the_script_is_overdue() {
+        // The script runs the check before and after it has made itself look old.
+        let join_script =
+            "#!/bin/sh\n./join && touch -c -d '22 minutes ago' navarch-join; ./join; :";
+        let pool = PoolSpec { join_script: join_script.into(), ..PoolSpec::default() };
+        let folder = tempfile::tempdir().unwrap();
+        let local = |text: &str| {
+            text.replace("/etc/navarch/", "./").replace("/var/log/", "./").replace("/run/", "./")
+        };
+        let shell = |line: &str, arguments: &[String]| {
+            let mut command = std::process::Command::new("sh");
+            command.args(["-c", line, "sh"]).args(arguments).current_dir(folder.path());
+            String::from_utf8(command.output().unwrap().stdout).unwrap()
+        };
+        for (path, _, text) in join_files(&pool, &[]) {
+            shell(r#"printf %s "$2" >"$1"; chmod +x "$1""#, &[local(path), local(&text)]);
+        }
+        let output = shell("./join run; cat navarch-join.log; ./join", &[]);
+        let is_late = output.lines().map(|line| line.contains("not finished in 20 minutes"));
+        assert_eq!(is_late.collect::<Vec<_>>(), [false, true, false], "{output}");
     }
 
     #[test]

@@ -74,8 +74,9 @@ impl CostArguments {
         }
         if total.machines_without_price > 0 {
             message(&format!(
-                "{} machines have no price; set `prices` in their provider's configuration, or \
-                 `external.price_per_hour` in their pool",
+                "machines without a price: {}; set `prices` for a provider of type aws, gcp or \
+                 kubernetes, and `price_per_hour` for a static host or in a pool's `external` \
+                 block; other providers must report their prices",
                 total.machines_without_price
             ));
         }

@@ -119,7 +119,9 @@ fn note(pool: &PoolInfo, now_ms: u64) -> Cell {
     }
     match pool.spares.filter(|spares| spares.wanted > 0) {
         Some(spares) => {
-            format!("{reason}; {} of {} spares ready", spares.ready, spares.wanted).into()
+            let why = navarch_fleet::spares_shortfall(pool).map(|why| format!(": {why}"));
+            let why = why.unwrap_or_default();
+            format!("{reason}; {} of {} spares ready{why}", spares.ready, spares.wanted).into()
         }
         None => reason.into(),
     }
@@ -150,6 +152,27 @@ mod tests {
                 ..PoolInfo::default()
             };
             assert_eq!(cooldown(&pool, 0), expected);
+        }
+    }
+
+    #[test]
+    fn pool_table_says_why_a_spare_is_missing() {
+        for (size, running, out, expected) in [
+            (3, 3, 1, "1 machine is out of service"),
+            (2, 0, 0, "2 machines are starting, 1 machine is not launched yet"),
+            (3, 3, 0, "no node in service can become a spare yet"),
+        ] {
+            let spares = Some(navarch_proto::api::SparesInfo { wanted: 1, ..Default::default() });
+            let out_of_service = Some(out);
+            let pool = PoolInfo {
+                target: 2,
+                size,
+                running,
+                out_of_service,
+                spares,
+                ..PoolInfo::default()
+            };
+            assert_eq!(note(&pool, 0).text(), format!("; 0 of 1 spares ready: {expected}"));
         }
     }
 

@@ -42,6 +42,17 @@ async fn pool_below_target_fires_one_alert_after_thirty_minutes() {
 }
 
 #[tokio::test(flavor = "current_thread")]
+async fn pool_that_cannot_launch_its_spare_is_short() {
+    let mut spec = pool("a", 1, 5);
+    spec.spares = 1;
+    let world = TestFleet::new(vec![spec]);
+    world.running("i1", "a");
+    world.accept(Kind::HoldPool(HoldPool { pool: "a".to_owned(), reason: "sold out".to_owned() }));
+    let problems = world.fleet().problems(world.store.log_time());
+    assert_eq!(problems[0].text, "pool a has 1 of 2 machines, including spares: sold out");
+}
+
+#[tokio::test(flavor = "current_thread")]
 async fn each_cost_budget_threshold_fires_one_alert() {
     let mut thrifty = pool("a", 1, 5);
     thrifty.budget = Some(Budget { dollars_a_month: 10.0, at_percent: vec![50, 100], hold: false });

@@ -53,6 +53,8 @@ mod maintenance_test;
 #[cfg(test)]
 mod neighbors_test;
 #[cfg(test)]
+mod no_scheduler_test;
+#[cfg(test)]
 mod preflight_test;
 #[cfg(test)]
 mod replacements_test;

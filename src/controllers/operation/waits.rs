@@ -1,4 +1,5 @@
-//! Raises an alert for every drain, operation or scale-down that has no end in sight.
+//! Raises an alert for every drain, operation or scale-down that has no end in sight, and for
+//! every lost agent whose jobs only an operator can save.
 
 use std::time::Duration;
 
@@ -16,7 +17,7 @@ const LONG_MS: u64 = 3_600_000;
 /// How long an eviction must keep failing, or a node's work stay unknown, to raise an alert.
 const STUCK_FOR: Duration = Duration::from_mins(1);
 
-/// The source of the `waiting` alerts.
+/// The source of the `waiting` alerts, and of `agent-lost` without a workload system.
 pub(crate) struct Waits(pub(crate) Schedulers);
 
 impl ProblemSource for Waits {
@@ -30,11 +31,38 @@ impl ProblemSource for Waits {
             Some(Problem::of_node(ProblemKind::Waiting, node, text).confirm_after(lasting))
         });
         let scale_downs = fleet.pools().filter_map(|pool| for_scale_down(fleet, pool));
-        waits.chain(scale_downs).filter(|_| JobRule::Alert.is_enforced()).collect()
+        let lost = fleet.inactive_nodes().filter_map(|node| self.for_agent(fleet, node, now));
+        waits.chain(scale_downs).chain(lost).filter(|_| JobRule::Alert.is_enforced()).collect()
     }
 }
 
 impl Waits {
+    /// Reports a lost node whose jobs may still run, and will end with its operation.
+    fn for_agent(&self, fleet: &FleetState, node: &Node, now: LogTime) -> Option<Problem> {
+        let operation = node.operation().filter(|one| one.cause != Cause::Interruption)?;
+        let is_at_risk = node.is_lost()
+            && matches!(operation.step(), Some(Step::LaunchReplacement | Step::Drain))
+            && !fleet.has_workload_system(node)
+            && node.maintenance_since().is_none()
+            && fleet.stop_reason(node, now).is_none()
+            && self.0.observe(fleet, node, now).occupancy != Occupancy::Free;
+        let id = is_at_risk.then_some(node.id.as_str())?;
+        let (finding, what) = match fleet.recorded_silence(id).map(|one| &*one.confirmation) {
+            None | Some("") => ("its jobs may still be running", "agent"),
+            Some(confirmation) => (confirmation, "machine"),
+        };
+        let when = match fleet.permissions(node, now).map(|one| one.deadline()).min() {
+            Some(at) => format!("at {}", at.to_timestamp()),
+            None => "after its drain".to_owned(),
+        };
+        let text = format!(
+            "node {id} is lost: {finding}; operation {} restarts or terminates the machine {when}; \
+             start the {what}, or cordon the node to keep it",
+            operation.id
+        );
+        Some(Problem::of_node(ProblemKind::AgentLost, node, text))
+    }
+
     /// Describes a wait for a node's work that needs a person, and how long it must last for that.
     fn for_work(
         &self,

@@ -147,7 +147,7 @@ impl ScaleDown {
         let (report, _) = self.liveness.witnesses().processes(node.number)?;
         let is_idle = fleet.are_processes_idle(node, &report);
         let occupation = if is_idle { Occupation::Serving } else { Occupation::Busy };
-        (report.in_use && fleet.has_agent_witness(node)).then_some(occupation)
+        (report.in_use && fleet.counts_gpu_processes(node)).then_some(occupation)
     }
 
     /// Returns whether the workload system recently refused to drain the instance's node, so that

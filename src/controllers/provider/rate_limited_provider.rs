@@ -164,6 +164,11 @@ impl RateLimitedProvider {
         self.reservations.refresh(id, (&self.clock, now), request).await;
     }
 
+    /// Returns whether the provider last listed the machine as powered off.
+    pub(crate) fn is_stopped(&self, provider_ref: &str) -> bool {
+        self.provider.is_stopped(provider_ref)
+    }
+
     /// Returns whether the provider reports network topology.
     pub(crate) fn has_topology(&self) -> bool {
         self.provider.has_topology()

@@ -70,6 +70,7 @@ impl Fixture {
                 schedulers: schedulers.clone(),
             }),
             Box::new(super::silences::Silences {
+                providers: providers(),
                 liveness: liveness(),
                 missing_instances: MissingInstances::default(),
                 schedulers: schedulers.clone(),

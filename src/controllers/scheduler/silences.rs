@@ -17,11 +17,13 @@ use crate::{
         missing_instances::MissingInstances,
     },
     periods::IDLE_PERIOD,
+    provider::providers::Providers,
 };
 
 /// The controller that keeps silent nodes from counting as available, even while a breaker keeps
 /// them from being declared lost.
 pub(crate) struct Silences {
+    pub(crate) providers: Arc<Providers>,
     pub(crate) liveness: Arc<Liveness>,
     pub(crate) missing_instances: MissingInstances,
     pub(crate) schedulers: Schedulers,
@@ -55,9 +57,16 @@ impl Silences {
         missing: &BTreeSet<String>,
         now_ms: u64,
     ) -> Option<String> {
-        let is_missing = node.instance_id.as_ref().is_some_and(|id| missing.contains(id.as_str()));
-        let by_provider = "the agent is silent, and the provider no longer lists the machine";
-        let by_provider = is_missing.then(|| by_provider.to_owned());
+        let by_provider = fleet.instance_of(node).and_then(|instance| {
+            if missing.contains(instance.id.as_str()) {
+                return Some("no longer lists the machine");
+            }
+            let provider = self.providers.get(fleet, instance.provider.as_str()).ok()?;
+            let is_stopped = provider.is_stopped(instance.provider_ref.as_ref()?.as_str());
+            is_stopped.then_some("lists the machine as stopped")
+        });
+        let by_provider =
+            by_provider.map(|what| format!("the agent is silent, and the provider {what}"));
         match self.schedulers.of_any(fleet, node.pool.as_ref(), now_ms) {
             _ if fleet.is_silence_expected(node, LogTime::from_ms(now_ms)) => Some(String::new()),
             SchedulerAnswer::Fresh(view) => Some(match view.node(node.id.as_str()) {

@@ -27,6 +27,7 @@ struct Script {
     forgets_orders: bool,
     listing_lag: Duration,
     restarts: bool,
+    stopped: Option<String>,
     restart_errors: VecDeque<ProviderError>,
     host_repairs: VecDeque<Result<Restart, ProviderError>>,
     address: Option<String>,
@@ -101,6 +102,11 @@ impl ScriptedCloud {
 
     pub(crate) fn set_listing_lag(&self, lag: Duration) {
         self.script.lock().unwrap().listing_lag = lag;
+    }
+
+    /// Powers off the machine `id`.
+    pub(crate) fn stop(&self, id: &str) {
+        self.script.lock().unwrap().stopped = Some(id.to_owned());
     }
 
     /// Enables support for restarting machines.
@@ -187,6 +193,10 @@ impl Provider for ScriptedCloud {
         let mut script = self.script.lock().unwrap();
         script.calls.push(Call::RepairHost(fault.clone()));
         script.host_repairs.pop_front().unwrap_or(Ok(Restart::Begun))
+    }
+
+    fn is_stopped(&self, provider_ref: &str) -> bool {
+        self.script.lock().unwrap().stopped.as_deref() == Some(provider_ref)
     }
 
     fn has_topology(&self) -> bool {

@@ -15,7 +15,10 @@ use crate::{
     },
     limits::MAX_EVENT_MESSAGE_BYTES,
     node::model::Node,
-    operation::model::Cause,
+    operation::{
+        apply::steps::is_proven_check,
+        model::{Cause, Step, StepResult},
+    },
     scheduler::readiness::SCHEDULER_RULE,
     state::FleetState,
     text::cut,
@@ -117,8 +120,8 @@ impl FleetState {
         seen.unwrap_or_default().max(node.registered_at)
     }
 
-    /// Returns why the node is out of service. Spares, new machines, active checks and scale-downs
-    /// are no outages. `open` is the node's open incident.
+    /// Returns why the node is out of service. Spares, running checks and scale-downs are no
+    /// outages. `open` is the node's open incident.
     pub(super) fn outage_of(&self, node: &Node, open: Option<&Incident>) -> Option<Outage> {
         let is_leaving = self.is_leaving(node);
         let is_overdue = self.incidents.silences.contains_key(node.id.as_str());
@@ -154,11 +157,27 @@ impl FleetState {
             .filter(|_| is_leaving || is_repaired || (unusable.is_some() && failure.is_some()))
             .map(Outage::continued);
         let unusable = unusable.filter(|_| silence.is_none() && continued.is_none());
-        let own = [planned, reported].map(|one| one.filter(|_| !is_leaving));
+        let own =
+            [planned, self.failed_preflight(node), reported].map(|one| one.filter(|_| !is_leaving));
         let all = own.into_iter().chain([unusable, silence.filter(|_| !is_expected), continued]);
         let worst = all.flatten().max_by_key(|one| one.class)?;
         // All of an incident's failures count under the first one.
         Some(failure.filter(|_| worst.class.is_failure()).map_or(worst, Outage::continued))
+    }
+
+    /// A check that is not known to work says nothing about the hardware.
+    fn failed_preflight(&self, node: &Node) -> Option<Outage> {
+        let operation = node.operation()?;
+        let mut done = operation.done.iter();
+        let check =
+            done.find(|one| one.step == Step::Preflight && one.result == StepResult::Failed)?;
+        let class = match is_proven_check(self, node, operation) {
+            true => IncidentClass::Hardware,
+            false => IncidentClass::Software,
+        };
+        let text =
+            format!("preflight check {} failed: {}", operation.preflight_check, check.message);
+        Some(Outage::new(class, "preflight-failed", &text))
     }
 
     fn silence(&self, node: &Node) -> Option<Outage> {

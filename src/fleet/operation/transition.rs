@@ -46,7 +46,7 @@ impl FleetState {
 
     pub(crate) fn next_transition(&self, node: &Node, now: LogTime) -> Option<Transition> {
         if self.is_leaving(node) {
-            return node.operation().and_then(|operation| leaving(node, operation));
+            return node.operation().and_then(|operation| leaving(self, node, operation));
         }
         if node.operator_hold().and_then(|hold| hold.until).is_some_and(|until| until <= now) {
             return Some(Transition::ExpireHold);
@@ -330,9 +330,12 @@ impl FleetState {
 }
 
 /// Returns the transition of an operation whose machine is terminated or about to be.
-fn leaving(node: &Node, operation: &Operation) -> Option<Transition> {
+fn leaving(fleet: &FleetState, node: &Node, operation: &Operation) -> Option<Transition> {
     let finish = |state, message: &str| Some(Transition::Finish(state, message.to_owned()));
     match operation.step() {
+        None if operation.cause == Cause::Preflight && fleet.supports(Feature::Incidents) => {
+            finish(OperationState::Succeeded, "the machine failed its check, and was terminated")
+        }
         None => finish(OperationState::Succeeded, "the machine was terminated"),
         Some(Step::Terminate) if node.is_gone() => {
             Some(Transition::Conclude(StepResult::Succeeded, String::new()))

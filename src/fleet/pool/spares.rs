@@ -6,7 +6,7 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use navarch_proto::api::SparesInfo;
+use navarch_proto::api::{PoolInfo, SparesInfo};
 
 use super::{mode::Mode, model::Pool};
 use crate::{
@@ -304,6 +304,28 @@ pub fn spares_summary(info: &SparesInfo) -> String {
     format!(
         "{ready} of {wanted} ready {cost}; {activations} activated, covering {covered:.1} GPU-hours"
     )
+}
+
+/// Returns why a pool has too few ready spares, or `None` if it has enough.
+pub fn spares_shortfall(pool: &PoolInfo) -> Option<String> {
+    let wanted = pool.spares.filter(|spares| spares.ready < spares.wanted)?.wanted;
+    let causes = [
+        (pool.out_of_service?, "out of service"),
+        (pool.size.saturating_sub(pool.running), "starting"),
+        (pool.target.saturating_add(wanted).saturating_sub(pool.size), "not launched yet"),
+    ];
+    let causes = causes.into_iter().filter_map(|(count, state)| match count {
+        0 => None,
+        1 => Some(format!("1 machine is {state}")),
+        _ => Some(format!("{count} machines are {state}")),
+    });
+    let text = causes.collect::<Vec<_>>().join(", ");
+    Some(match text.is_empty() {
+        _ if pool.paused => "the pool is paused".to_owned(),
+        false => text,
+        true if pool.external => "no suitable node is known to be idle".to_owned(),
+        true => "no node in service can become a spare yet".to_owned(),
+    })
 }
 
 /// Sums nanodollar amounts and rounds to whole cents.

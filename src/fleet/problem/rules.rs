@@ -111,19 +111,25 @@ fn at_limit(fleet: &FleetState, rollout: &Rollout, now: LogTime) -> Option<Probl
     })
 }
 
-/// Reports a pool below its target. Once its alert has fired, the problem lasts until the machines
-/// exist, even if the pool is paused or a launch is retried.
+/// Reports a pool that lacks machines or spares. Once its alert has fired, the problem lasts until
+/// they exist, even if the pool is paused or a launch is retried.
 fn short(fleet: &FleetState, pool: &Pool) -> Option<Problem> {
     let (name, counts) = (pool.name.as_str(), fleet.pool_counts(pool.name.as_str()));
     let size = counts.size().saturating_sub(counts.provisioning);
-    if size >= pool.target {
+    let wanted = pool.target + fleet.wanted_spares(name, pool.target);
+    if size >= wanted {
         return None;
     }
     let (target, reason) = (pool.target, &pool.held_reason);
     let separator = if reason.is_empty() { "" } else { ": " };
-    let text = format!("pool {name} has {size} of {target} machines{separator}{reason}");
+    let text = match size < target {
+        true => format!("pool {name} has {size} of {target} machines{separator}{reason}"),
+        false => format!(
+            "pool {name} has {size} of {wanted} machines, including spares{separator}{reason}"
+        ),
+    };
     let problem = Problem::of_pool(ProblemKind::PoolShort, name, text).alert_after(SHORT_FOR);
-    let is_held = counts.size() < target && !reason.is_empty() && !fleet.is_paused(name);
+    let is_held = counts.size() < wanted && !reason.is_empty() && !fleet.is_paused(name);
     (is_held || fleet.firing_since(&problem.key).is_some()).then_some(problem)
 }
 

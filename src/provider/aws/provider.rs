@@ -24,6 +24,7 @@ use crate::{
     cloud::{Caller, CloudOptions, LISTING_LAG, NotFoundTracker, Services, is_older, merged},
     environment::Environment,
     labels,
+    stopped::StoppedMachines,
 };
 
 /// EC2's launch rate limit is two per second with a burst of five ("Request throttling for the
@@ -54,6 +55,7 @@ pub(crate) struct AwsProvider {
     not_found: NotFoundTracker,
     /// Cache of each machine's region, by machine ID.
     locations: Mutex<HashMap<String, String>>,
+    stopped: StoppedMachines,
 }
 
 /// Returns the regions that an `aws` provider's `regions` and `region` name. If there are none, the
@@ -93,6 +95,7 @@ impl AwsProvider {
             terminations: Terminations::default(),
             not_found: NotFoundTracker::new(NOT_FOUND_GRACE),
             locations: Mutex::default(),
+            stopped: StoppedMachines::default(),
         })
     }
 
@@ -107,6 +110,8 @@ impl AwsProvider {
         wanted: Parameters,
     ) -> Result<Vec<Machine>, ProviderError> {
         let instances = self.instances(region, wanted).await?.into_iter();
+        let instances =
+            instances.inspect(|one| self.stopped.record(&one.instance_id, one.is_stopped()));
         let machines: Vec<_> =
             instances.map(|one| one.into_machine(region, self.options())).collect();
         self.cache_regions(&machines);
@@ -323,6 +328,10 @@ impl Provider for AwsProvider {
             ends.extend(reservations::ends(&self.ec2, region, &instances).await?);
         }
         Ok(ends)
+    }
+
+    fn is_stopped(&self, provider_ref: &str) -> bool {
+        self.stopped.contains(provider_ref)
     }
 
     fn has_topology(&self) -> bool {

@@ -25,6 +25,7 @@ use crate::{
     call_kind::Kind,
     cloud::{Caller, CloudApi, CloudOptions, LISTING_LAG, Recent, Services, merged, with_label},
     environment::Environment,
+    stopped::StoppedMachines,
 };
 
 const URL: &str = "https://compute.googleapis.com";
@@ -48,6 +49,7 @@ pub(crate) struct GcpProvider {
     pub(super) unfinished: Mutex<BTreeMap<String, (String, String)>>,
     /// Cache of each machine's zone, by machine name.
     zones: Mutex<HashMap<String, String>>,
+    stopped: StoppedMachines,
     /// The zones that offer each machine type, by type name.
     zones_by_type: Mutex<BTreeMap<String, Vec<String>>>,
 }
@@ -79,6 +81,7 @@ impl GcpProvider {
             templates: Recent::default(),
             unfinished: Mutex::default(),
             zones: Mutex::default(),
+            stopped: StoppedMachines::default(),
             zones_by_type: Mutex::default(),
         })
     }
@@ -164,6 +167,7 @@ impl GcpProvider {
 
     async fn machines(&self, filter: &str) -> Result<Vec<Machine>, ProviderError> {
         let instances = self.instances(filter).await?.into_iter();
+        let instances = instances.inspect(|one| self.stopped.record(&one.name, one.is_stopped()));
         let machines: Vec<_> = instances.map(|one| one.into_machine(self.options())).collect();
         let mut zones = self.zones.lock().unwrap_or_else(PoisonError::into_inner);
         zones.extend(machines.iter().map(|one| (one.id.clone(), one.zone.clone())));
@@ -234,6 +238,10 @@ impl Provider for GcpProvider {
 
     async fn machine_ends(&self, label: (&str, &str)) -> Result<Vec<MachineEnd>, ProviderError> {
         Ok(self.instances(&labeled(label)).await?.iter().filter_map(Instance::end).collect())
+    }
+
+    fn is_stopped(&self, provider_ref: &str) -> bool {
+        self.stopped.contains(provider_ref)
     }
 
     fn has_topology(&self) -> bool {

@@ -74,7 +74,7 @@ struct Accelerator {
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct Instance {
-    name: String,
+    pub(super) name: String,
     status: String,
     #[serde(default)]
     zone: String,
@@ -129,6 +129,12 @@ struct ReservationAffinity {
 }
 
 impl Instance {
+    /// Returns whether the instance is powered off. Source: `Instance.status` in the discovery
+    /// document.
+    pub(super) fn is_stopped(&self) -> bool {
+        matches!(self.status.as_str(), "STOPPED" | "TERMINATED")
+    }
+
     /// Returns when Google will terminate the machine, or `None` if the timestamp cannot be parsed.
     pub(super) fn end(&self) -> Option<MachineEnd> {
         let times = [&self.resource_status.scheduling, &self.scheduling];
@@ -327,6 +333,7 @@ mod tests {
             "networkInterfaces":[{"networkIP":"10.0.0.2","accessConfigs":[{"natIP":"192.0.2.1"}]}],
             "guestAccelerators":[{"acceleratorType":"https://x/acceleratorTypes/nvidia-h100-80gb","acceleratorCount":8}],
             "metadata":{"items":[{"key":"navarch-labels","value":"{\"navarch.instance\":\"i-1\",\"navarch.pool\":\"Big Team\"}"}]}}"#;
+        assert!(serde_json::from_str::<Instance>(text).unwrap().is_stopped());
         let machine = serde_json::from_str::<Instance>(text)
             .unwrap()
             .into_machine(CloudOptions(&Default::default()));

@@ -5,4 +5,4 @@ systemctl disable --now navarch-agent
 systemctl disable --now navarch-repair.socket || true
 # `systemctl clean` requires systemd 243.
 systemctl clean --what=state navarch-agent || rm -rf /var/lib/private/navarch-agent /var/lib/navarch-agent
-rm -f /etc/navarch/agent.env /etc/navarch/join /etc/navarch/join-script /etc/navarch/join.env /etc/navarch/join.failed
+rm -f /etc/navarch/agent.env /etc/navarch/join /etc/navarch/join-script /etc/navarch/join.env /etc/navarch/join.failed /run/navarch-join

@@ -202,7 +202,7 @@ fn hold(fleet: &FleetState, node: &Node, one: &NodeHold, now: LogTime) -> String
             "the maintenance ends when the node is resumed in the scheduler".to_owned(),
         ),
         "operation" => return format!("unschedulable until operation {name} ends"),
-        _ => return "kept idle as a spare, until a pool needs the node".to_owned(),
+        _ => return "unschedulable as a spare, until a pool needs the node".to_owned(),
     };
     let since = relative_to(one.since.as_ref(), now).map(|at| format!(", placed {at}"));
     let until = relative_to(one.until.as_ref(), now).map(|at| format!(", expires {at}"));

@@ -21,8 +21,9 @@ pub(super) fn explain(
     let Some(last) = records.first() else {
         let why = match fleet.supports(Feature::JobRecords) {
             true => {
-                "Navarch records only the jobs that a fault hit or that it signaled or ended; use \
-                     a Slurm job ID, a Pod's NAMESPACE/NAME, or a process ID"
+                "Navarch records only the jobs that a fault hit or that it signaled or ended, and \
+                 no processes of a lost node; use a Slurm job ID, a Pod's NAMESPACE/NAME, or a \
+                 process ID"
             }
             false => "jobs are recorded from feature level 3 on; see `navarch replica level`",
         };

@@ -42,10 +42,10 @@ pub(in crate::operator) fn explain(
     }
     findings.extend(cost_budget(fleet, spec, now));
     findings.extend((nodes.total() > 0).then(|| finding("nodes", nodes.to_string())));
-    findings.extend(
-        crate::pool_info::spares(fleet, liveness, pool, now)
-            .map(|info| finding("spares", navarch_fleet::spares_summary(&info))),
-    );
+    let info = crate::pool_info::info(fleet, liveness, pool, now);
+    findings.extend(info.spares.map(|one| finding("spares", navarch_fleet::spares_summary(&one))));
+    let shortfall = navarch_fleet::spares_shortfall(&info);
+    findings.extend(shortfall.map(|why| finding("spares", format!("too few are ready: {why}"))));
     if !spec.spares_from.is_empty() {
         let ready = crate::pool_info::ready_spares(fleet, liveness, &spec.spares_from, now);
         findings

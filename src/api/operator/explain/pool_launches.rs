@@ -32,6 +32,9 @@ pub(super) fn launches(fleet: &FleetState, pool: &Pool, now: LogTime) -> Vec<Fin
             Some(FailureKind::NotJoined) => {
                 "check how the image and the join script or user data join the machine to the scheduler"
             }
+            Some(FailureKind::Preflight) => {
+                "if other machines fail too, check the image and `health.preflight`"
+            }
             _ => hint,
         };
         let text = format!(

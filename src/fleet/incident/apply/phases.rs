@@ -59,7 +59,10 @@ impl Record {
 pub(super) fn follow(state: &mut FleetState, record: &mut Record, node: &Node, outage: &Outage) {
     let (class, fault) = (Some(outage.class), outage.fault.as_str().into());
     let account = Some(to_account(&Account { class, fault, ..state.group_of(node) }));
-    let (rate, now_ms) = (Some(rate(&record.incident, node)), state.log_time.as_ms());
+    // A drain must not split unobserved time, because a confirmation covers only the current phase.
+    let may_have_jobs = outage.class != IncidentClass::Unobserved && !state.is_confirmed_down(node);
+    let (rate, now_ms) =
+        (Some(rate(&record.incident, node, may_have_jobs)), state.log_time.as_ms());
     let is_confirmed = |phase: &IncidentPhase| {
         class_of(phase) == IncidentClass::Unobserved
             && outage.since.is_some()
@@ -75,9 +78,10 @@ pub(super) fn follow(state: &mut FleetState, record: &mut Record, node: &Node, o
     state.incidents.start(record, IncidentPhase { account, rate, since_ms, until_ms: 0 });
 }
 
-fn rate(incident: &Incident, node: &Node) -> LedgerAmounts {
+fn rate(incident: &Incident, node: &Node, may_have_jobs: bool) -> LedgerAmounts {
     let gpus = i64::from(incident.gpu_count);
-    let waits = node.administrative.unfinished_drain().is_some()
+    let waits = may_have_jobs
+        && node.administrative.unfinished_drain().is_some()
         && node.operation().is_none_or(|one| one.step() == Some(Step::Drain));
     let dollars = incident.price_per_hour.unwrap_or_default().clamp(0.0, MAX_PRICE);
     #[expect(clippy::cast_possible_truncation, reason = "the price is clamped")]

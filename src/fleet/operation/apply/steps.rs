@@ -282,7 +282,7 @@ fn preflight_name<'a>(state: &'a FleetState, node: &Node, check: &'a Operation) 
 
 /// Returns whether a preflight check is known to work: it is built into the agent, or another
 /// machine of the pool has passed it. A check that no machine has passed may just be misspelled.
-fn is_proven_check(state: &FleetState, node: &Node, check: &Operation) -> bool {
+pub(crate) fn is_proven_check(state: &FleetState, node: &Node, check: &Operation) -> bool {
     let name = preflight_name(state, node, check);
     let is_same = |one: &Operation| match state.supports(Feature::TypedReasons) {
         true => name == Some(&*one.preflight_check),

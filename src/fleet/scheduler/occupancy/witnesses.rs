@@ -151,13 +151,20 @@ impl FleetState {
         Observed { occupancy, at, grace_ends, is_dead, obstacle }
     }
 
-    /// Returns whether the node's agent reports GPU processes, and they count as work.
+    /// Returns whether the node is free only if its agent says so.
     #[doc(hidden)]
     pub fn has_agent_witness(&self, node: &Node) -> bool {
+        self.counts_gpu_processes(node) && !self.is_unused(node)
+    }
+
+    /// Returns whether the node's agent reports GPU processes, and they count as work. Only a
+    /// workload system keeps jobs off a node that has not passed its preflight check.
+    #[doc(hidden)]
+    pub fn counts_gpu_processes(&self, node: &Node) -> bool {
         let workload = self.spec_of(node).and_then(|spec| spec.workload.as_ref());
         self.has_operations()
             && !workload.is_some_and(|one| one.ignores_gpu_processes)
-            && !self.is_unused(node)
+            && (!self.is_unused(node) || !self.has_workload_system(node))
             && node.metadata().labels.contains_key(GPU_PROCESSES_LABEL)
     }
 
@@ -198,7 +205,11 @@ impl FleetState {
         now: LogTime,
     ) -> Option<(Occupancy, LogTime)> {
         let is_silent = node.is_lost() || agent.is_silent;
-        if !self.has_agent_witness(node) || (is_silent && has_system) {
+        let sees_work = !is_silent
+            && agent.report.as_ref().is_some_and(|(report, _)| report.in_use)
+            && self.counts_gpu_processes(node);
+        let is_witness = sees_work || self.has_agent_witness(node);
+        if !is_witness || (is_silent && has_system) {
             return None;
         }
         let unknown = |why: &str| Some((Occupancy::Unknown(why.to_owned()), now));

@@ -1,0 +1,90 @@
+//! Tests of pools without a workload system, whose jobs only the agents can see.
+
+use std::sync::Arc;
+
+use navarch_fleet::{GPU_PROCESSES_LABEL, InstanceState, LogTime};
+use navarch_proto::api::{GpuProcesses, Incident};
+
+use super::waits::Waits;
+use crate::{
+    alert::alerts::Alerts,
+    breaker::missing_instances::MissingInstances,
+    scheduler::silences::Silences,
+    testing::fixture::{Fixture, NODE},
+};
+
+/// Returns a fleet in which `NODE` has a GPU process.
+async fn busy(preflight: &str) -> Fixture {
+    let mut fleet = Fixture::with(|pool| pool.preflight = preflight.to_owned()).await;
+    fleet.world.cloud().offer_restarts();
+    fleet.register_with(&[("pool", "a"), (GPU_PROCESSES_LABEL, "true")], NODE, "boot-1");
+    let alerts = Alerts::default().with_source(Box::new(Waits(fleet.schedulers.clone())));
+    *fleet.controllers.last_mut().unwrap() = Box::new(alerts);
+    fleet.controllers.push(Box::new(Silences {
+        providers: Arc::clone(&fleet.world.providers),
+        liveness: Arc::clone(&fleet.world.liveness),
+        missing_instances: MissingInstances::default(),
+        schedulers: fleet.schedulers.clone(),
+    }));
+    report(&mut fleet, true).await;
+    fleet
+}
+
+async fn report(fleet: &mut Fixture, in_use: bool) {
+    let (number, now) = (fleet.world.number(NODE), LogTime::from_ms(fleet.world.now_ms()));
+    let processes = GpuProcesses { in_use, ..Default::default() };
+    fleet.world.liveness.witnesses().record_processes(number, processes, now);
+    fleet.run(1).await;
+}
+
+fn incident(fleet: &Fixture, node: &str) -> Incident {
+    let (state, now) = (fleet.world.fleet(), LogTime::from_ms(fleet.world.now_ms()));
+    let ids = state.find_incidents(&Default::default(), usize::MAX).into_iter();
+    ids.filter_map(|id| state.incident(id, now)).find(|one| one.node_id == node).unwrap()
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn lost_agent_of_a_busy_machine_raises_an_alert_until_a_cordon_saves_its_jobs() {
+    let mut fleet = busy("").await;
+    fleet.lose(NODE).await;
+    assert_eq!(fleet.alerts(), ["agent-lost/1"]);
+    fleet.cordon(NODE, 0);
+    for _ in 0..2 {
+        fleet.run(600).await;
+    }
+    assert!(!fleet.alerts().concat().contains("agent-lost"));
+    assert_eq!((fleet.instance_state(NODE), fleet.command(NODE)), (InstanceState::Running, None));
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn stopped_machine_is_down_from_its_last_heartbeat_although_a_drain_has_begun() {
+    let mut fleet = busy("").await;
+    fleet.lose(NODE).await;
+    fleet.run(120).await;
+    assert_eq!(incident(&fleet, NODE).class, "unobserved");
+    fleet.world.cloud().stop(NODE);
+    fleet.run(10).await;
+    fleet.run(10).await;
+    let one = incident(&fleet, NODE);
+    assert_eq!((&*one.class, one.unobserved_ms, one.job_wait_ms), ("unreachable", 0, 0));
+    assert!(one.description.ends_with("as stopped"), "{one:?}");
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn machine_that_fails_its_preflight_check_is_kept_until_its_gpu_processes_end() {
+    let mut fleet = busy("burn-in").await;
+    fleet.answer(NODE, "burn-in", "out of memory").await;
+    assert_eq!(fleet.instance_state(NODE), InstanceState::Running);
+    report(&mut fleet, false).await;
+    assert_eq!(fleet.instance_state(NODE), InstanceState::Failed);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn failed_preflight_check_is_a_hardware_incident_only_if_another_machine_has_passed() {
+    let mut fleet = busy("burn-in").await;
+    for (node, error) in [("m-i2", "too slow"), ("m-i3", ""), ("m-i4", "too slow")] {
+        fleet.answer(node, "burn-in", error).await;
+    }
+    assert_eq!(["m-i2", "m-i4"].map(|node| incident(&fleet, node).class), ["software", "hardware"]);
+    assert_eq!(incident(&fleet, "m-i4").description, "preflight check burn-in failed: too slow");
+}
