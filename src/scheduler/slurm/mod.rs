@@ -12,6 +12,7 @@
 //! | `qos` | QOS limits |
 //! | `resources` | the notations for generic resources, features and licenses |
 //! | `node` | a node's machine IDs and drain state |
+//! | `resumptions` | the time that a resumed node has to respond |
 //!
 //! Navarch cordons a node by draining it with a reason that starts with [`OWN_REASON`]. Slurm keeps
 //! the reason after a node resumes, so the node's state is authoritative, and
@@ -37,6 +38,7 @@ mod qos;
 #[cfg(test)]
 mod qos_test;
 mod resources;
+mod resumptions;
 
 use std::{
     collections::{HashMap, HashSet},
@@ -56,6 +58,7 @@ use self::{
     limits::Limits,
     node::{Node, RELEASED},
     resources::GPU,
+    resumptions::Resumptions,
 };
 pub use self::{credential::SlurmCredential, options::SlurmOptions};
 use crate::{Eviction, FinishedWork, OWN_REASON, Scheduler, SchedulerError, Snapshot, Work};
@@ -69,6 +72,7 @@ pub struct Slurm {
     /// The IDs of the jobs that were waiting for machines in the last snapshot. See [`Job::waits`].
     waited: Mutex<HashSet<u64>>,
     finished: Mutex<Finished>,
+    resumptions: Mutex<Resumptions>,
     clock: Clock,
     limits: LimitReader,
     health_check_prefixes: Vec<String>,
@@ -87,6 +91,7 @@ impl Slurm {
             api: Api::new(options)?,
             waited: Mutex::default(),
             finished: Mutex::default(),
+            resumptions: Mutex::default(),
             clock,
             limits: LimitReader::default(),
         })
@@ -167,7 +172,9 @@ impl Scheduler for Slurm {
     }
 
     async fn snapshot(&self) -> Result<Snapshot, SchedulerError> {
-        let nodes: Vec<Node> = self.api.list("nodes").await?;
+        let mut nodes: Vec<Node> = self.api.list("nodes").await?;
+        let now_ms = self.clock.wall_ms();
+        self.resumptions.lock().unwrap_or_else(PoisonError::into_inner).correct(&mut nodes, now_ms);
         let jobs: Vec<Job> = self.api.list("jobs").await?;
         let uses: Vec<_> = nodes.iter().map(|node| (node.is_busy(), node.used_gpus())).collect();
         let nodes =

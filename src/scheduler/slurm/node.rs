@@ -140,6 +140,14 @@ impl Node {
         self.is(&["DOWN"])
     }
 
+    pub(super) fn is_responding(&self) -> bool {
+        !self.is(&["NOT_RESPONDING"])
+    }
+
+    pub(super) fn assume_responding(&mut self) {
+        self.state.retain(|state| state != "NOT_RESPONDING");
+    }
+
     pub(super) fn is_ours(&self) -> bool {
         self.own_reason().is_some()
     }
@@ -235,7 +243,9 @@ impl Node {
 
     /// Converts the node to a scheduler node. Its work is added later from the job list.
     pub(super) fn describe(self, prefixes: &[String]) -> SchedulerNode {
-        let is_there = !self.is(&["FUTURE", "POWERED_DOWN", "POWERING_UP", "UNKNOWN"]);
+        // An `UNKNOWN` node has a machine. After a restart of slurmctld, every idle node has that
+        // state until its slurmd answers, and keeps its drain.
+        let is_there = !self.is(&["FUTURE", "POWERED_DOWN", "POWERING_UP"]);
         let (mut cordoned_by_us, mut cordoned_by_others) = (None, None);
         match self.own_reason() {
             _ if !self.is_held() => {}
@@ -259,7 +269,7 @@ impl Node {
             is_there,
             // Slurm sets the `NOT_RESPONDING` flag before `SlurmdTimeout` sets the node DOWN.
             // Source: "Node state codes" in sinfo(1).
-            is_responding: is_there && !self.is(&["NOT_RESPONDING"]),
+            is_responding: is_there && self.is_responding(),
             is_dynamic: self.is_dynamic(),
             cordoned_by_us,
             cordoned_by_others,
@@ -357,5 +367,14 @@ mod tests {
             assert!(!describe(state, "").is_there, "{state:?}");
         }
         assert_eq!(describe(&["IDLE"], "").machine_ids, ["i-1"]);
+    }
+
+    #[test]
+    fn node_keeps_its_machine_and_its_drain_after_a_restart_of_slurmctld() {
+        let idle = describe(&["UNKNOWN"], "");
+        assert!(idle.is_there && idle.is_responding && idle.not_ready.is_none());
+        let drained = describe(&["UNKNOWN", "DRAIN", "NOT_RESPONDING"], "new cables");
+        assert!(drained.is_there && !drained.is_responding && !drained.is_cordoned_automatically);
+        assert_eq!(drained.cordoned_by_others.as_deref(), Some("new cables"));
     }
 }
