@@ -216,7 +216,7 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
                 .with_source(Box::new(OrphanAlerts(Arc::clone(liveness)))),
         ),
         Box::new(pool::retirement::Retirement::default()),
-        Box::new(instance::adopter::Adopter::new(Arc::clone(providers))),
+        Box::new(instance::adopter::Adopter::new(Arc::clone(providers), Arc::clone(notifiers))),
     ];
     all.extend(bootstrapper);
     all

@@ -2,13 +2,15 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use futures::future::join_all;
-use navarch_fleet::{Feature, FleetState, InstanceState};
+use navarch_fleet::{EventKind, Feature, FleetState, InstanceState};
 use navarch_proto::fleet::{AdoptMachine, proposal::Kind};
 use navarch_provider::{Machine, labels};
 use navarch_store::leader::{Controller, LeaderSession, Report};
 
 use super::ownership::launched_by_another;
-use crate::provider::providers::Providers;
+use crate::{
+    notify::notifiers::Notifiers, provider::providers::Providers, scheduler::later_cordons,
+};
 
 /// `EndAdoption` looks up this controller's report by name.
 const NAME: &str = "adopter";
@@ -19,9 +21,10 @@ const PERIOD: Duration = Duration::from_secs(10);
 const IDLE_PERIOD: Duration = Duration::from_secs(60);
 
 /// The controller that runs after a restore. It lists each provider's machines with this cluster's
-/// label and creates instance records for the unknown ones.
+/// label and creates instance records for the unknown ones. Its errors keep adopt mode from ending.
 pub(crate) struct Adopter {
     providers: Arc<Providers>,
+    notifiers: Arc<Notifiers>,
 }
 
 struct Listing {
@@ -30,8 +33,8 @@ struct Listing {
 }
 
 impl Adopter {
-    pub(crate) fn new(providers: Arc<Providers>) -> Self {
-        Self { providers }
+    pub(crate) fn new(providers: Arc<Providers>, notifiers: Arc<Notifiers>) -> Self {
+        Self { providers, notifiers }
     }
 
     /// Lists the machines of all configured providers concurrently.
@@ -143,6 +146,10 @@ impl Controller for Adopter {
         if fleet.adoption().is_some() { PERIOD } else { IDLE_PERIOD }
     }
 
+    fn trigger_events(&self) -> &'static [EventKind] {
+        &[EventKind::NodeCordoned, EventKind::NodeDraining]
+    }
+
     fn works_while_adopting(&self) -> bool {
         true
     }
@@ -180,6 +187,11 @@ impl Controller for Adopter {
                     }
                 }
             }
+        }
+        for objection in later_cordons::objections(&fleet, &self.notifiers).await {
+            // `--force` overrides all objections, so this one must not hide a provider's.
+            let separator = if report.failed > 0 { "; " } else { "" };
+            report.fail(format!("{}{separator}{objection}", report.last_error));
         }
         report.summary = format!("{seen} live machines have this cluster's label");
         report

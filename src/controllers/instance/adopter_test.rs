@@ -34,8 +34,13 @@ fn restored() -> (TestFleet, Adopter) {
     world.order("i3", "a");
     world.accept(begin());
     world.clouds["other"].list_from_now(Vec::new());
-    let adopter = Adopter::new(Arc::clone(&world.providers));
+    let adopter = new_adopter(&world);
     (world, adopter)
+}
+
+fn new_adopter(world: &TestFleet) -> Adopter {
+    let scheduler = Arc::new(crate::testing::scheduler::ScriptedScheduler::default());
+    Adopter::new(Arc::clone(&world.providers), Arc::new(scheduler.notifiers()))
 }
 
 #[tokio::test]
@@ -170,6 +175,6 @@ async fn restore_does_not_terminate_a_machine_that_appeared_after_its_launch_tim
     world.accept(begin());
     world.clouds["other"].list_from_now(Vec::new());
     world.cloud().list_from_now(vec![machine("m-i1", "i1", "running")]);
-    world.reconcile(&mut Adopter::new(Arc::clone(&world.providers)));
+    world.reconcile(&mut new_adopter(&world));
     assert_eq!(world.instance("i1").state, InstanceState::Failed);
 }

@@ -18,6 +18,7 @@
 //! | `vacated` | removes or cordons the scheduler nodes of terminated machines |
 //! | `readiness` | failed launches and faults of nodes that the scheduler cannot use |
 //! | `automatic_cordons` | ends a health check's cordon after a repair |
+//! | `later_cordons` | the cordons that a restored fleet does not know |
 //! | `gpu_clients` | pauses the GPU Operator's daemons during a reset |
 //! | `device_plugins` | restarts a device plugin that withholds good GPUs |
 //! | `capacity` | what a pool's machines can run, and how they are used |
@@ -38,6 +39,7 @@ mod evictions;
 mod gpu_clients;
 mod job_notices;
 pub(crate) mod job_results;
+pub(crate) mod later_cordons;
 pub(crate) mod lost_nodes;
 mod matching;
 pub(crate) mod members;
