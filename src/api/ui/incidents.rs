@@ -235,7 +235,7 @@ pub(super) async fn show_one(
                 section class="card" id="timeline" data-live {
                     header { h2 { "Timeline" } span { "times in UTC" } }
                     ol class="news timeline" { @for (at, kind, line) in text::timeline(&one) {
-                        @let line = if matches!(kind, "Fault" | "Detected") { sentence(&line) } else { line };
+                        @let line = if matches!(kind, "Fault" | "Outage") { sentence(&line) } else { line };
                         li { (time(&at)) div { b { (kind) } p { (untrusted(&line)) } } }
                     } }
                 }

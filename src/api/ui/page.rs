@@ -99,7 +99,7 @@ impl PageContext {
             (super::pause::banner(self))
             @for (key, breaker) in open {
                 p class="banner red" role="status" {
-                    b { "Replacements are stopped in " (untrusted(&key.to_string())) "." } " " (untrusted(breaker.reason(self.now)))
+                    b { "Replacements are stopped in " (untrusted(&format!("{key:#}"))) "." } " " (untrusted(breaker.reason(self.now)))
                     (crate::operator::breaker::list_breakers::recovery(&self.fleet.breaker_info(key, self.now)))
                 }
             }

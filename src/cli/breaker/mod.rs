@@ -73,6 +73,7 @@ impl BreakerTarget {
     fn describe(&self) -> String {
         match self.name() {
             name if name.is_empty() => format!("the {}", self.scope),
+            name if name == "//" => "the nodes without a zone".to_owned(),
             name => format!("{} {name}", self.scope),
         }
     }

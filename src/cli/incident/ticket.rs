@@ -62,7 +62,7 @@ impl Ticket {
         let mut facts = vec![
             ("Category", incident.class.clone()),
             ("Description", incident.description.clone()),
-            ("Started", incident.started_at.map(time).unwrap_or_default()),
+            ("Started", self.started_at().map(time).unwrap_or_default()),
             ("Ended", end.unwrap_or_else(|| "not yet".to_owned())),
         ];
         facts.extend(known(&incident.ticket).map(|ticket| ("Ticket", ticket.to_owned())));
@@ -126,7 +126,7 @@ impl Ticket {
             "category": incident.class,
             "fault": incident.fault,
             "description": incident.description,
-            "started_at": incident.started_at.map(time),
+            "started_at": self.started_at().map(time),
             "ended_at": incident.ended_at.map(time),
             "resolution": incident.resolution,
             "machine": self.machine(),
@@ -138,6 +138,12 @@ impl Ticket {
         normalize(&mut value);
         value["text"] = self.text().into();
         value
+    }
+
+    /// Returns when the ticket's fault began. The node may have been in maintenance before.
+    fn started_at(&self) -> Option<Timestamp> {
+        let fault = self.0.faults.iter().find(|one| one.name == self.0.fault);
+        fault.and_then(|one| one.at).or(self.0.started_at)
     }
 
     fn machine(&self) -> Value {
@@ -251,5 +257,15 @@ mod tests {
         assert!(ticket.text().contains("GPU has fallen off; /home/***/*** cannot"));
         let gpu = &ticket.value()["gpus"][0];
         assert_eq!([&gpu["serial_number"], &gpu["model"]], [&json!("1654"), &Value::Null]);
+    }
+
+    #[test]
+    fn ticket_starts_at_its_fault_and_not_at_earlier_maintenance() {
+        let [started_at, at] = [1, 9].map(|seconds| Some(Timestamp { seconds, nanos: 0 }));
+        let faults =
+            vec![IncidentFault { name: "xid-79".to_owned(), at, ..IncidentFault::default() }];
+        let incident =
+            Incident { fault: "xid-79".to_owned(), faults, started_at, ..Incident::default() };
+        assert_eq!(Ticket::new(incident).started_at(), at);
     }
 }

@@ -33,7 +33,7 @@ impl<'a> BreakerCheck<'a> {
     pub(crate) fn recorded(&self, node: &Node) -> Option<String> {
         let now = LogTime::from_ms(self.now_ms);
         let (key, breaker) = self.fleet.stopped_by(node, now)?;
-        Some(format!("stopped by the circuit breaker of {key}: {}", breaker.reason(now)))
+        Some(format!("stopped by the circuit breaker of {key:#}: {}", breaker.reason(now)))
     }
 
     /// Returns why a breaker that is open or about to open blocks replacing `node`, if one does.
@@ -70,5 +70,5 @@ impl<'a> BreakerCheck<'a> {
 }
 
 fn about_to_open(key: &BreakerKey) -> String {
-    format!("stopped by the circuit breaker of {key}, which is about to open")
+    format!("stopped by the circuit breaker of {key:#}, which is about to open")
 }

@@ -63,6 +63,7 @@ impl ScaleDown {
             let answer = self.schedulers.of(fleet, &pool.name, now_ms);
             let view = match &answer {
                 SchedulerAnswer::NotYet => continue,
+                SchedulerAnswer::Silent(_) if spec.external.is_some() => continue,
                 SchedulerAnswer::Silent(why) => {
                     steps.extend(note(pool, why.clone()));
                     continue;

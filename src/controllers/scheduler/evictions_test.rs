@@ -2,7 +2,10 @@
 
 use navarch_proto::{
     api::{DecidingEvent, HealthEventType, HealthStatus, JobOutcome},
-    fleet::{ApplyFleetSpec, FleetSpec, PausePool, RecordVerdict, proposal::Kind},
+    fleet::{
+        ApplyFleetSpec, FleetSpec, PausePool, RecordSilence, RecordVerdict, SilentNode,
+        proposal::Kind,
+    },
 };
 use navarch_scheduler::{Signal, Work};
 
@@ -153,4 +156,17 @@ async fn job_that_starts_after_a_fault_is_not_recorded_as_hit() {
     world.slurm.change("n1", |node| node.work.push(job("18", 4)));
     world.orders_within(180).await;
     assert_eq!(world.records(), [("job 17".to_owned(), JobOutcome::Hit)]);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn job_on_a_silent_node_is_recorded_as_hit_once_the_machine_is_confirmed_down() {
+    let mut world = running(vec![job("17", 4)], 0);
+    world.slurm.change("n1", |node| node.is_responding = false);
+    for (confirmation, count) in [("", 0), ("down", 1)] {
+        let (node_id, confirmation) = ("m-i1".to_owned(), confirmation.to_owned());
+        let nodes = vec![SilentNode { node_id, since_ms: world.fleet.now_ms(), confirmation }];
+        world.fleet.accept(Kind::RecordSilence(RecordSilence { nodes }));
+        world.poll().await;
+        assert_eq!(world.records(), vec![("job 17".to_owned(), JobOutcome::Hit); count]);
+    }
 }

@@ -37,11 +37,30 @@ pub(super) struct Notice {
 }
 
 impl Notice {
+    fn new(node: &Node, job: &Work, outcome: JobOutcome, reason: String) -> Self {
+        let (node_id, outcome) = (node.id.to_string(), outcome.into());
+        Self { job: job.clone(), record: JobRecord { node_id, outcome, reason, ..job.to_record() } }
+    }
+
     fn key(&self) -> Key {
         let (record, outcome) = (&self.record, self.record.outcome());
         let node = if outcome == JobOutcome::Signaled { "" } else { &record.node_id };
         (record.id.clone(), record.attempt.clone(), outcome, node.to_owned())
     }
+}
+
+/// Returns the notices for the jobs on a machine that is confirmed to be down.
+pub(super) fn of_dead_machine(
+    fleet: &FleetState,
+    node: &Node,
+    seen: &SchedulerNode,
+) -> Vec<Notice> {
+    let is_down = !seen.is_responding && fleet.is_confirmed_down(node);
+    let Some(silence) = fleet.recorded_silence(node.id.as_str()).filter(|_| is_down) else {
+        return Vec::new();
+    };
+    let hit = |job: &Work| Notice::new(node, job, JobOutcome::Hit, silence.confirmation.clone());
+    seen.work.iter().filter(|job| !job.has_returned).map(hit).collect()
 }
 
 fn is_same(one: &Work, other: &Work) -> bool {
@@ -93,9 +112,7 @@ impl JobNotices {
     ) -> Vec<Notice> {
         let mut notices = Vec::new();
         let mut add = |job: &Work, outcome: JobOutcome, reason: String| {
-            let (node_id, outcome) = (node.id.to_string(), outcome.into());
-            let record = JobRecord { node_id, outcome, reason, ..job.to_record() };
-            notices.push(Notice { job: job.clone(), record });
+            notices.push(Notice::new(node, job, outcome, reason));
         };
         if let Some(fault) =
             node.faults().next().filter(|one| now < one.first_seen.plus_ms(REMEMBER_MS))

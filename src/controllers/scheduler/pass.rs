@@ -23,7 +23,7 @@ use super::{
     device_plugins::DevicePlugins,
     evictions::{Evicted, Orders, Planner},
     gpu_clients,
-    job_notices::JobNotices,
+    job_notices::{self, JobNotices},
     matching,
     node_events::NodeEvents,
     node_marks,
@@ -179,6 +179,7 @@ impl Pass {
             let evicted = before.remove(id).unwrap_or_default();
             let orders = planner.orders(node, seen, &evicted);
             notices.extend(self.memory.notices.of_node(node, seen, &orders, now));
+            notices.extend(job_notices::of_dead_machine(fleet, node, seen));
             let draining = matches!(node.administrative, SchedulingState::Draining(_)).then(|| {
                 let observed = self.schedulers.observe(fleet, node, now);
                 Draining { observed, overdue: orders.overdue.clone(), now }

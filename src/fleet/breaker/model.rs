@@ -66,6 +66,7 @@ impl BreakerKey {
     }
 }
 
+/// The plain form is part of stored texts and alert keys. Messages use the alternate form, `{:#}`.
 impl fmt::Display for BreakerKey {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.scope {
@@ -74,6 +75,9 @@ impl fmt::Display for BreakerKey {
                 formatter.write_str("the nodes without a pool")
             }
             BreakerScope::Pool => write!(formatter, "pool {}", self.name),
+            BreakerScope::Zone if formatter.alternate() && &*self.name == "//" => {
+                formatter.write_str("the nodes without a zone")
+            }
             BreakerScope::Zone => write!(formatter, "zone {}", self.name),
             BreakerScope::Domain => write!(formatter, "domain {}", self.name),
         }

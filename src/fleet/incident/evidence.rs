@@ -3,7 +3,9 @@
 use navarch_proto::{api::EvidenceRequest, fleet::PoolSpec};
 
 use super::model::ms;
-use crate::{node::model::Node, state::FleetState, time::LogTime};
+use crate::{
+    node::model::Node, operation::hand_over::ReplaceMethod, state::FleetState, time::LogTime,
+};
 
 /// The label of an agent that collects evidence.
 pub const EVIDENCE_LABEL: &str = "navarch.evidence";
@@ -30,7 +32,9 @@ impl FleetState {
     /// Returns a warning if a pool replaces machines whose agents upload no evidence.
     #[doc(hidden)]
     pub fn evidence_warning(&self, pool: &PoolSpec) -> Option<String> {
-        if !pool.auto_replace || crate::Mode::of(pool) != crate::Mode::Repair {
+        let is_manual =
+            pool.external.as_ref().map(ReplaceMethod::of) == Some(ReplaceMethod::Manual);
+        if !pool.auto_replace || is_manual || crate::Mode::of(pool) != crate::Mode::Repair {
             return None;
         }
         let nodes = self.nodes_in_pool(&pool.name).filter(|node| !node.is_gone());

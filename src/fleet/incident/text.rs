@@ -104,7 +104,7 @@ pub fn timeline(incident: &Incident) -> Vec<(Timestamp, &'static str, String)> {
     let fault = |one: &IncidentFault| (one.at, "Fault", one.message.clone());
     let mut lines: Vec<_> = incident.faults.iter().map(fault).collect();
     if lines.is_empty() {
-        lines.push((incident.classified_at, "Detected", incident.description.clone()));
+        lines.push((incident.classified_at, "Outage", incident.description.clone()));
     }
     lines.extend([
         (incident.cordoned_at, "Cordon", "the node accepts no new jobs".to_owned()),

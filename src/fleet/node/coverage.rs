@@ -87,6 +87,12 @@ impl Node {
         Some(encode(coverage)).filter(|text| **text != *self.coverage)
     }
 
+    /// Returns the number of the machine's GPUs, including those that its agent cannot read.
+    pub(crate) fn installed_gpus(&self) -> u32 {
+        let unread = self.label(UNREAD_GPUS_LABEL).and_then(|count| count.parse::<u8>().ok());
+        self.gpu_count.saturating_add(unread.map_or(0, u32::from))
+    }
+
     /// Returns whether the machine has GPUs that may run work, but that its agent cannot read.
     pub fn has_unread_gpus(&self) -> bool {
         self.label(UNREAD_GPUS_LABEL).is_some()

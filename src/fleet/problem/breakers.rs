@@ -104,7 +104,7 @@ fn is_explained(all: &OpenBreakers<'_>, key: &BreakerKey, open: &Open<'_>) -> bo
 fn describe(key: &BreakerKey, open: &Open<'_>, now: LogTime) -> Problem {
     const FAILED: &str = "navarch list --state unhealthy,lost,silent";
     let text = format!(
-        "the circuit breaker of {key} is open, so failed nodes are not being replaced: {}",
+        "the circuit breaker of {key:#} is open, so failed nodes are not being replaced: {}",
         open.breaker.reason(now)
     );
     let is_calm = open.breaker.opening.as_ref().is_some_and(|trip| trip.calm_since.is_some());

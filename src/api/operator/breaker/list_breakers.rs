@@ -83,10 +83,12 @@ pub(crate) fn line(info: &BreakerInfo) -> String {
         BreakerKey { scope: scope.unwrap_or(BreakerScope::Fleet), name: Arc::from(&*info.name) };
     let state = if info.open { "open" } else { "closed" };
     if info.r#override.is_empty() {
-        return format!("{name} is {state}: {}{}", info.reason, recovery(info));
+        let name = format!("{name:#}");
+        let prefix = if name.starts_with("the nodes") { "the breaker of " } else { "" };
+        return format!("{prefix}{name} is {state}: {}{}", info.reason, recovery(info));
     }
     let (by, reason) = (&info.override_by, &info.override_reason);
-    format!("the circuit breaker of {name} was forced {state} by {by}: {reason}")
+    format!("the circuit breaker of {name:#} was forced {state} by {by}: {reason}")
 }
 
 #[cfg(test)]
@@ -110,5 +112,12 @@ mod tests {
         assert_eq!(named(&fleet, "pool", "a").unwrap(), BreakerKey::pool("a"));
         assert_eq!(&*named(&fleet, "zone", "a/b/c").unwrap().name, "a/b/c");
         assert!(named(&fleet, "node", "a").unwrap_err().message().contains("pool, zone or domain"));
+    }
+
+    #[test]
+    fn breaker_of_nodes_without_a_location_is_named_in_words() {
+        let (scope, name) = ("zone".to_owned(), "//".to_owned());
+        let text = line(&BreakerInfo { scope, name, open: true, ..BreakerInfo::default() });
+        assert!(text.starts_with("the breaker of the nodes without a zone is open"), "{text}");
     }
 }

@@ -112,3 +112,46 @@ async fn explanation_names_a_pool_that_is_not_configured() {
     fail_check(&store);
     assert_explains(&store, &["its pool other is not configured"]);
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn explanation_shows_the_earlier_deadline_of_dead_jobs() {
+    use navarch_proto::{
+        api::{DecidingEvent, HealthEventType},
+        fleet as log,
+    };
+    let (store, _) = TestGroup::new().leading(1);
+    let slurm =
+        Some(log::SlurmSpec { url: "http://slurm.example".to_owned(), ..Default::default() });
+    let pools = vec![log::PoolSpec {
+        name: "a".to_owned(),
+        mode: "repair".to_owned(),
+        external: Some(log::ExternalPool::default()),
+        notifier: Some(log::NotifierSpec {
+            r#type: "slurm".to_owned(),
+            slurm,
+            ..Default::default()
+        }),
+        auto_replace: true,
+        ..Default::default()
+    }];
+    let spec = Some(log::FleetSpec { pools, ..Default::default() });
+    accept(&store, Kind::ApplyFleetSpec(log::ApplyFleetSpec { spec, ..Default::default() }));
+    let labels = [("pool".to_owned(), "a".to_owned())].into();
+    let metadata = Some(NodeMetadata { labels, ..Default::default() });
+    let request =
+        Some(RegisterNodeRequest { node_id: "n".to_owned(), metadata, ..Default::default() });
+    accept(&store, Kind::RegisterNode(RegisterNode { request, ..Default::default() }));
+    let (status, event_type) = (HealthStatus::Unhealthy.into(), HealthEventType::Xid.into());
+    let verdict = RecordVerdict {
+        node_id: "n".to_owned(),
+        node_incarnation: 1,
+        policy_revision: store.view().fleet.policy_revision(),
+        verdict: status,
+        events: status,
+        rule: "fatal-xid".to_owned(),
+        deciding_event: Some(DecidingEvent { code: 79, event_type, ..Default::default() }),
+        ..RecordVerdict::default()
+    };
+    accept(&store, Kind::RecordVerdict(verdict));
+    assert_explains(&store, &["has a deadline of its own, in 30 s"]);
+}

@@ -32,7 +32,7 @@ pub(super) fn breakers(
         let calm = breaker.opening.as_ref().and_then(|opening| opening.calm_since);
         let calm = calm.map(|at| format!("; failure rate low since {}", when(at, now)));
         let text = format!(
-            "node replacement and lost-node detection are {word} {key}{}{}: {}{}",
+            "node replacement and lost-node detection are {word} {key:#}{}{}: {}{}",
             since.unwrap_or_default(),
             until.unwrap_or_default(),
             breaker.reason(now),

@@ -43,6 +43,7 @@ pub(super) fn explain(
             findings.push(finding("scheduler", text.join("; ")));
         }
     }
+    findings.extend(dead_jobs(fleet, node, now));
     let problems = fleet.node_problems(node, now).into_iter();
     findings.extend(problems.map(|one| finding("problem", one.text)));
     // An operator's repair request is stored as a health event. Omit that event, because the
@@ -71,6 +72,19 @@ pub(super) fn explain(
     findings.extend(instance(fleet, node));
     let summary = format!("{status}: {why}");
     Ok(ExplainResponse { summary, findings, ..ExplainResponse::default() })
+}
+
+/// Describes the early eviction of dead jobs, which does not wait for the drain's deadline.
+fn dead_jobs(fleet: &FleetState, node: &Node, now: LogTime) -> Option<Finding> {
+    let deadline = fleet.gate(now).dead_work_permission(node)?.deadline();
+    let is_drained =
+        matches!(node.administrative, SchedulingState::Draining(drain) if drain.drained);
+    let text = format!(
+        "the fault has stopped a GPU, so a job that holds all GPUs has a deadline of its own, {} \
+         (`fatal_deadline`)",
+        when(deadline, now)
+    );
+    (!is_drained).then(|| finding("dead jobs", text))
 }
 
 /// Describes what limits Navarch's actions on the node.

@@ -5,6 +5,7 @@ use crate::{
     event::{Context, Event, EventKind, Subject},
     group::adoption::Adoption,
     ids::check_text,
+    incident::apply::follow,
     operation::apply::{requests, stale_drains},
     outcome::Refusal,
     rollout::apply::rollouts,
@@ -42,6 +43,7 @@ pub(crate) fn apply(
         state.restored_ms = proposal.restored_ms;
         state.superseded_ms = 0;
     }
+    follow::skip_lost_ids(state, proposal.restored_ms);
     rollouts::pause_restored(state, context);
     requests::cancel_restored(state, context);
     stale_drains::cordon_restored(state, context);

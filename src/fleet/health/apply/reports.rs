@@ -178,7 +178,11 @@ fn conclude(state: &mut FleetState, context: &mut Context<'_>, before: &Node) {
         }
         launch_failures::record_node(state, context, &node, &fault.message);
     }
-    let reason = format!("no longer reported: {}", old.description());
+    // A check's last message can say that it still holds the node.
+    let is_named =
+        state.supports(Feature::Incidents) && old.event.is_none() && !old.rule.is_empty();
+    let what = if is_named { old.rule.to_string() } else { old.description() };
+    let reason = format!("no longer reported: {what}");
     let reason = if old.latched && node.operation().is_none() { reason } else { String::new() };
     settle_from(state, context, &node, Note { kind: None, reason });
 }

@@ -60,7 +60,8 @@ pub(super) fn update(
     }
     (incident.pool, incident.provider) = (group.pool.to_string(), group.provider.to_string());
     incident.instance_type = group.instance_type.to_string();
-    incident.gpu_count = incident.gpu_count.max(node.gpu_count).max(state.expected_gpus(node));
+    incident.gpu_count =
+        incident.gpu_count.max(node.installed_gpus()).max(state.expected_gpus(node));
     let price = state.price_of_node(node).map(|price| price.per_hour);
     incident.price_per_hour = price.filter(|price| price.is_finite()).or(incident.price_per_hour);
     if let Some(location) = &node.location {

@@ -21,6 +21,7 @@ use crate::{
     },
     limits::{MAX_DAILY_INCIDENTS, MAX_NODE_INCIDENTS},
     node::model::Node,
+    scheduler::readiness::SCHEDULER_RULE,
     state::FleetState,
     time::{DAY_MS, LogTime},
 };
@@ -101,6 +102,16 @@ pub(crate) fn skip_gap(state: &mut FleetState, previous: LogTime) {
     }
 }
 
+/// Skips the IDs that incidents after a restored snapshot may have had, and that tickets may name:
+/// one for each node, and one for each second. Two restores of one snapshot therefore differ too.
+pub(crate) fn skip_lost_ids(state: &mut FleetState, restored_ms: u64) {
+    if state.supports(Feature::Incidents) {
+        let seconds = restored_ms.saturating_sub(state.log_time.as_ms()) / 1_000;
+        let skipped = seconds.min(u32::MAX.into()) + state.nodes().count() as u64;
+        state.incidents.last = state.incidents.last.saturating_add(skipped);
+    }
+}
+
 /// Has the open incidents followed after a change of the configuration, such as a new price.
 pub(crate) fn touch_open(state: &mut FleetState) {
     for open in state.incidents.open() {
@@ -151,6 +162,7 @@ fn follow(state: &mut FleetState, node: &Node, started: Option<LogTime>) {
         record.incident.started_at = started.map(LogTime::to_timestamp).or(before.started_at);
     }
     repairs::follow(state, &mut record.incident, node);
+    backdate(state, &mut record, node, &outage);
     phases::follow(state, &mut record, node, &outage);
     if open.as_ref() != Some(&record) {
         recount(state, &before, &record.incident);
@@ -158,12 +170,35 @@ fn follow(state: &mut FleetState, node: &Node, started: Option<LogTime>) {
     }
 }
 
+/// Returns the earliest time from `since` on that an outage of the node can still be booked for.
+fn unbooked_since_ms(state: &FleetState, node: &Node, since: LogTime) -> u64 {
+    let since_ms = since.max(node.pool_since).as_ms().max(state.incidents.observed_since_ms);
+    let earlier = state.incidents.of_node(node.id.as_str());
+    earlier.iter().filter_map(|one| one.ended_ms).fold(since_ms, u64::max)
+}
+
+/// A scheduler can notice a dead machine before its heartbeat times out. The incident that it has
+/// opened then starts again, at the last heartbeat.
+fn backdate(state: &mut FleetState, record: &mut Record, node: &Node, outage: &Outage) {
+    let Some(since) = outage.since else { return };
+    let is_symptom = |phase: &IncidentPhase| {
+        phase.since_ms == record.opened_ms
+            && since.as_ms() <= phase.since_ms
+            && phase.account.as_ref().is_some_and(|one| one.fault == SCHEDULER_RULE)
+    };
+    if record.incident.outages == 1 && record.current().is_some_and(is_symptom) {
+        let opened_ms = record.opened_ms;
+        state.incidents.stop(record, opened_ms);
+        record.opened_ms = unbooked_since_ms(state, node, since).min(opened_ms);
+        record.incident.started_at = Some(from_unix_ms(record.opened_ms));
+    }
+}
+
 /// Returns a new record, or the last one again if the node is flapping.
 fn start(state: &mut FleetState, node: &Node, outage: &Outage, started: Option<LogTime>) -> Record {
     let (now, earlier) = (state.log_time, state.incidents.of_node(node.id.as_str()));
-    let since = outage.since.filter(|_| started.is_none()).unwrap_or(now).max(node.pool_since);
-    let ends = earlier.iter().filter_map(|one| one.ended_ms);
-    let opened_ms = ends.fold(since.as_ms().max(state.incidents.observed_since_ms), u64::max);
+    let since = outage.since.filter(|_| started.is_none()).unwrap_or(now);
+    let opened_ms = unbooked_since_ms(state, node, since);
     let pool = node.pool.as_ref().map_or("", |pool| pool.as_str());
     let is_alike = |one: &&&Stored| {
         one.account.class == Some(outage.class)

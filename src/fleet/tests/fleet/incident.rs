@@ -452,3 +452,82 @@ proptest! {
         prop_assert!((charted - report.total.unwrap().lost_gpu_hours).abs() < 1e-6);
     }
 }
+
+#[test]
+fn dead_machine_is_down_from_its_last_heartbeat_even_if_its_scheduler_notices_first() {
+    for confirmations in [&["down"][..], &["", "down"]] {
+        let mut fleet = fleet_at(HIGHEST_LEVEL);
+        fleet.advance(MINUTE);
+        let nodes = vec![log::SchedulerNodeRecord {
+            node_id: "n0".to_owned(),
+            cordoned_by_others: "Not responding".to_owned(),
+            is_automatic: true,
+            ..Default::default()
+        }];
+        fleet.accept(Kind::RecordSchedulerNodes(log::RecordSchedulerNodes {
+            nodes,
+            joined: Vec::new(),
+        }));
+        assert_eq!(incidents(&fleet)[0].class, "software");
+        fleet.advance(MINUTE);
+        confirmations.iter().for_each(|text| silence(&mut fleet, "n0", text));
+        fleet.advance(MINUTE);
+        assert_eq!(
+            (minutes(&total(&fleet)), total(&fleet).other_gpu_hours),
+            ([12.0, 0.0, 3.0], 0.0)
+        );
+        assert_eq!(incidents(&fleet)[0].downtime_ms, 3 * MINUTE);
+        fleet.check_indexes();
+    }
+}
+
+#[test]
+fn gpus_that_the_agent_cannot_read_count_toward_lost_gpu_hours() {
+    let mut fleet = fleet_at(HIGHEST_LEVEL);
+    let mut request = node_request("amd", &[(navarch_fleet::UNREAD_GPUS_LABEL, "4")]);
+    request.gpus.clear();
+    fleet.accept(register(request, ""));
+    outage(&mut fleet, "amd", HOUR);
+    assert_eq!((total(&fleet).faults, total(&fleet).lost_gpu_hours), (1, 4.0));
+}
+
+#[test]
+fn restored_fleet_skips_the_ids_of_incidents_after_its_snapshot() {
+    let mut fleet = fleet_at(HIGHEST_LEVEL);
+    let (machine_tag, restored_ms) = ("old".to_owned(), fleet.now_ms + MINUTE);
+    fleet.accept(Kind::BeginAdoption(log::BeginAdoption {
+        machine_tag,
+        snapshot_index: 1,
+        restored_ms,
+    }));
+    outage(&mut fleet, "n0", MINUTE);
+    assert_eq!(incidents(&fleet)[0].id, "inc-65");
+}
+
+#[test]
+fn released_node_names_its_check_without_the_outdated_message() {
+    let mut fleet = fleet_at(HIGHEST_LEVEL);
+    observe(
+        &mut fleet,
+        "n0",
+        &[Observation { message: "blocks new work".to_owned(), ..check("disk-full") }],
+    );
+    observe(&mut fleet, "n0", &[]);
+    assert_eq!(fleet.state.node("n0").unwrap().reason(), "no longer reported: disk-full");
+}
+
+#[test]
+fn evidence_warning_is_only_for_pools_whose_machines_are_replaced_automatically() {
+    let mut fleet = fleet_at(HIGHEST_LEVEL);
+    join(&mut fleet, "n4", &[("pool", "a"), (navarch_fleet::EVIDENCE_LABEL, "local")]);
+    for (method, warns) in [("none", false), ("webhook", true)] {
+        let pool = log::PoolSpec {
+            name: "a".to_owned(),
+            mode: "repair".to_owned(),
+            auto_replace: true,
+            external: Some(log::ExternalPool { replace: method.to_owned(), ..Default::default() }),
+            ..Default::default()
+        };
+        assert_eq!(fleet.state.evidence_warning(&pool).is_some(), warns, "{method}");
+    }
+}
