@@ -307,3 +307,16 @@ async fn silent_node_counts_as_down_only_while_its_scheduler_agrees() {
     assert_eq!(incident(&world), recovered);
     assert_eq!(world.fleet.fleet().open_incident_id("m-i2"), None);
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn busy_lost_node_that_briefly_does_not_respond_to_its_scheduler_is_not_down() {
+    let mut world = Fixture::new(pool("a", 10, 10)).await;
+    world.slurm.run("n1", &["job 17"]);
+    world.lose_agent();
+    world.run(300).await;
+    world.slurm.change("n1", |node| node.is_responding = false);
+    for (seconds, is_down) in [(15, false), (30, true)] {
+        world.run(seconds).await;
+        assert_eq!(world.fleet.fleet().is_confirmed_down(&world.fleet.node("m-i1")), is_down);
+    }
+}

@@ -230,3 +230,14 @@ async fn preflight_check_runs_only_on_new_idle_members_and_a_failure_only_cordon
         (NodeStatus::Cordoned, None)
     );
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn scheduler_outage_holds_no_scale_down_of_an_external_pool() {
+    let mut racks = Racks::new("repair").await;
+    racks.slurm.silence(true);
+    racks.poll().await;
+    let Fixture { world, schedulers, .. } = &racks.fleet;
+    let scale_down = crate::pool::scale_down::ScaleDown::new(Arc::clone(&world.liveness));
+    world.reconcile(&mut scale_down.with_schedulers(schedulers.clone()));
+    assert_eq!(&*world.fleet().pool("racks").unwrap().scale_down_held, "");
+}

@@ -10,7 +10,10 @@ use navarch_store::{
     liveness::Liveness,
 };
 
-use super::schedulers::{SchedulerAnswer, Schedulers};
+use super::{
+    schedulers::{SchedulerAnswer, Schedulers},
+    view::SchedulerView,
+};
 use crate::{
     breaker::{
         heartbeats::{HeartbeatSnapshot, NodeHeartbeat},
@@ -19,6 +22,15 @@ use crate::{
     periods::IDLE_PERIOD,
     provider::providers::Providers,
 };
+
+/// How long a lost node with jobs must not respond to its scheduler to count as down. Nodes can
+/// appear unresponsive for a moment after an outage of the scheduler.
+const UNRESPONSIVE_MS: u64 = 15_000;
+
+fn is_brief(view: &SchedulerView, node: &Node) -> bool {
+    let since_ms = view.unresponsive_since_ms.get(node.id.as_str());
+    since_ms.is_some_and(|ms| view.at_ms < ms.saturating_add(UNRESPONSIVE_MS))
+}
 
 /// The controller that keeps silent nodes from counting as available, even while a breaker keeps
 /// them from being declared lost.
@@ -71,6 +83,7 @@ impl Silences {
             _ if fleet.is_silence_expected(node, LogTime::from_ms(now_ms)) => Some(String::new()),
             SchedulerAnswer::Fresh(view) => Some(match view.node(node.id.as_str()) {
                 Some(seen) if seen.is_responding => String::new(),
+                Some(seen) if !seen.work.is_empty() && is_brief(&view, node) => return by_provider,
                 Some(_) => format!("the node responds neither to Navarch nor to {}", view.name),
                 None => by_provider.unwrap_or_default(),
             }),
