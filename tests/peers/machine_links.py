@@ -14,7 +14,18 @@ from concurrent.futures import ThreadPoolExecutor
 
 sys.dont_write_bytecode = True  # Keep __pycache__ out of the source tree.
 
-from machine_checks import DOWN, FABRIC, Step, gpus, log, pci, port, remove, steps, write
+from machine_checks import (
+    DOWN,
+    FABRIC,
+    Step,
+    gpus,
+    log,
+    pci,
+    port,
+    remove,
+    steps,
+    write,
+)
 from machine_tree import AER, DATA_MOUNT, GPU, ROOT_MOUNT, Tree, address
 from programs import PROGRAM
 
