@@ -28,8 +28,9 @@ impl EncodeMetric for Durations {
             let counters = || self.0.iter().filter(|one| one.class == class.name());
             let count =
                 |index: usize| counters().filter_map(|one| one.buckets.get(index)).sum::<u64>();
+            // Only this last bound is written as `+Inf`. Source: `text.rs` of prometheus-client.
             let bounds =
-                OUTAGE_BUCKETS_SECONDS.into_iter().map(|bound| bound as f64).chain([f64::MAX]);
+                OUTAGE_BUCKETS_SECONDS.into_iter().map(|bound| bound as f64).chain([f64::INFINITY]);
             let buckets: Vec<_> =
                 bounds.enumerate().map(|(index, bound)| (bound, count(index))).collect();
             let seconds = counters().fold(0.0, |sum, one| sum + one.duration_ms as f64 / 1_000.0);
@@ -70,4 +71,17 @@ pub(crate) fn register(registry: &mut Registry, fleet: &FleetState) {
         "Durations of outages that have ended",
         durations,
     );
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn outage_histogram_has_the_infinite_bucket_that_quantile_queries_need() {
+        let (mut registry, mut text) = (Registry::default(), String::new());
+        registry.register("outages", "", Durations(Vec::new()));
+        prometheus_client::encoding::text::encode(&mut text, &registry).unwrap();
+        assert_eq!(text.matches("+Inf").count(), IncidentClass::ALL.len(), "{text}");
+    }
 }
