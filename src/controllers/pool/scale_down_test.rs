@@ -308,15 +308,12 @@ async fn scale_down_that_waits_for_a_machine_without_an_agent_is_a_problem() {
     use crate::{alert::sources::ProblemSource as _, operation::waits::Waits};
 
     let world = running(0);
-    world.accept(Kind::AdoptMachine(navarch_proto::fleet::AdoptMachine {
-        instance_id: "i1".to_owned(),
-        pool: "a".to_owned(),
-        provider: "cloud".to_owned(),
-        provider_ref: "m-i1".to_owned(),
-        reason: "a test".to_owned(),
-        by_operator: true,
-        ..Default::default()
-    }));
+    scale(&world, 1);
+    world.launched("i1", "a");
+    let machine_tag = "cluster-1".to_owned();
+    let restore = navarch_proto::fleet::BeginAdoption { machine_tag, ..Default::default() };
+    world.accept(Kind::BeginAdoption(restore));
+    world.accept(Kind::EndAdoption(Default::default()));
     scale(&world, 0);
     pass(&world);
     let problems = || Waits(Schedulers::default()).problems(&world.fleet(), world.now_ms());
