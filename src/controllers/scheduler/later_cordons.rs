@@ -69,13 +69,15 @@ mod tests {
         let world = world(2, 0);
         let begin = BeginAdoption { machine_tag: "old".to_owned(), ..BeginAdoption::default() };
         world.fleet.accept(Kind::BeginAdoption(begin));
-        world.slurm.change("n1", |node| node.cordoned_by_us = Some("XID 119".to_owned()));
         let notifiers = Arc::new(world.slurm.notifiers());
         let mut adopter = Adopter::new(Arc::clone(&world.fleet.providers), notifiers);
+        let of_providers = world.fleet.reconcile(&mut adopter).last_error;
+        assert!(of_providers.ends_with("no listing is scripted"), "{of_providers}");
+        world.slurm.change("n1", |node| node.cordoned_by_us = Some("XID 119".to_owned()));
         let error = world.fleet.reconcile(&mut adopter).last_error;
-        assert!(error.contains(": m-i1 (XID 119);"), "{error}");
+        assert!(error.starts_with(&of_providers) && error.contains(": m-i1 (XID 119);"), "{error}");
         world.cordon();
-        assert_eq!(world.fleet.reconcile(&mut adopter).last_error, "");
+        assert_eq!(world.fleet.reconcile(&mut adopter).last_error, of_providers);
         assert_eq!(world.slurm.take_calls(), [""; 0]);
     }
 }
