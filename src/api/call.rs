@@ -303,7 +303,7 @@ impl Call {
             return Ok(());
         }
         Err(Status::unavailable(
-            "this replica belongs to no group yet: a new group forms once all of its \
+            "this replica belongs to no group yet (its log says why): a new group forms once all of its \
              cluster.initial_replicas run and reach each other, or with --bootstrap if it has none; \
              to join an existing group, run `navarch replica add` there",
         ))
