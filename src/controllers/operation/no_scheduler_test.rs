@@ -47,6 +47,8 @@ fn incident(fleet: &Fixture, node: &str) -> Incident {
 async fn lost_agent_of_a_busy_machine_raises_an_alert_until_a_cordon_saves_its_jobs() {
     let mut fleet = busy("").await;
     fleet.lose(NODE).await;
+    assert!(fleet.alerts().is_empty(), "the drain may not have its deadline yet");
+    fleet.run(5).await;
     assert_eq!(fleet.alerts(), ["agent-lost/1"]);
     fleet.cordon(NODE, 0);
     for _ in 0..2 {

@@ -16,6 +16,8 @@ use crate::{alert::sources::ProblemSource, scheduler::schedulers::Schedulers};
 const LONG_MS: u64 = 3_600_000;
 /// How long an eviction must keep failing, or a node's work stay unknown, to raise an alert.
 const STUCK_FOR: Duration = Duration::from_mins(1);
+/// The time for a drain to start, so that the alert for a lost agent can name its deadline.
+const DRAIN_START: Duration = Duration::from_secs(2);
 
 /// The source of the `waiting` alerts, and of `agent-lost` without a workload system.
 pub(crate) struct Waits(pub(crate) Schedulers);
@@ -60,7 +62,7 @@ impl Waits {
              start the {what}, or cordon the node to keep it",
             operation.id
         );
-        Some(Problem::of_node(ProblemKind::AgentLost, node, text))
+        Some(Problem::of_node(ProblemKind::AgentLost, node, text).alert_after(DRAIN_START))
     }
 
     /// Describes a wait for a node's work that needs a person, and how long it must last for that.
