@@ -23,7 +23,7 @@ fn running(jobs: Vec<Work>, drain_deadline_ms: u64) -> Fixture {
 }
 
 impl Fixture {
-    fn report_xid(&self, code: u32) {
+    pub(super) fn report_xid(&self, code: u32) {
         let (status, event_type) = (HealthStatus::Unhealthy.into(), HealthEventType::Xid.into());
         let action = "replace".to_owned();
         self.fleet.accept(Kind::RecordVerdict(RecordVerdict {

@@ -1,11 +1,12 @@
 //! Finds the cordons that Navarch set in a scheduler after the snapshot that it was restored from.
 //! Their faults and reasons are lost, so the end of adopt mode would return the nodes to service.
+//! It also finds the reverse: nodes that are back in service, but whose repair the snapshot lacks.
 
 use std::collections::BTreeSet;
 
-use navarch_fleet::{FleetState, SchedulingState};
+use navarch_fleet::{FleetState, LogTime, Mode, Node, SchedulingState};
 use navarch_proto::fleet::NotifierSpec;
-use navarch_scheduler::SchedulerError;
+use navarch_scheduler::{SchedulerError, SchedulerNode};
 
 use super::matching;
 use crate::notify::notifiers::{Notifiers, schedulers};
@@ -17,25 +18,25 @@ const NAMED: usize = 20;
 pub(crate) async fn objections(fleet: &FleetState, notifiers: &Notifiers) -> Vec<String> {
     let mut all = Vec::new();
     for spec in schedulers(fleet) {
-        all.extend(objection(fleet, notifiers, spec).await.unwrap_or_else(|error| {
-            Some(format!(
+        all.extend(objections_in(fleet, notifiers, spec).await.unwrap_or_else(|error| {
+            vec![format!(
                 "cannot check {} for cordons that the snapshot lacks: {error}",
                 spec.r#type
-            ))
+            )]
         }));
     }
     all
 }
 
-async fn objection(
+async fn objections_in(
     fleet: &FleetState,
     notifiers: &Notifiers,
     spec: &NotifierSpec,
-) -> Result<Option<String>, SchedulerError> {
+) -> Result<Vec<String>, SchedulerError> {
     let scheduler = notifiers.scheduler(fleet, spec)?;
     let (name, snapshot) = (scheduler.name(), scheduler.snapshot().await?);
     let view = matching::view(fleet, spec, name, snapshot, &BTreeSet::new());
-    let mut nodes: Vec<String> = fleet
+    let cordoned: Vec<String> = fleet
         .nodes()
         .filter(|node| node.administrative == SchedulingState::Active)
         .filter(|node| !node.health.latched && !node.is_lost())
@@ -44,23 +45,57 @@ async fn objection(
             reason => Some(format!("{} ({reason})", node.id)),
         })
         .collect();
+    let cordoned = named(cordoned).map(|nodes| {
+        format!(
+            "Navarch would lift its cordons in {name} that the restored state lacks, although the \
+             nodes may be faulty: {nodes}; keep a node out of service with `navarch cordon NODE`"
+        )
+    });
+    let resumed = fleet
+        .nodes()
+        .filter(|node| keeps_restored_fault(fleet, node))
+        .filter(|node| view.node(node.id.as_str()).is_some_and(is_in_service))
+        .map(|node| node.id.to_string());
+    let resumed = named(resumed.collect()).map(|nodes| {
+        format!(
+            "Navarch could end jobs for faults from the snapshot, although the nodes are in \
+             service in {name} and may have been repaired: {nodes}; run `navarch uncordon NODE` \
+             for a repaired node, and take any other out of service in {name}"
+        )
+    });
+    Ok(cordoned.into_iter().chain(resumed).collect())
+}
+
+fn is_in_service(seen: &SchedulerNode) -> bool {
+    seen.cordoned_by_us.is_none() && seen.cordoned_by_others.is_none()
+}
+
+/// Returns whether the node has a fault from an event that only the snapshot shows, and keeps it
+/// although the scheduler has the node in service. The end of Navarch's own cordon clears the
+/// fault, unless the node has reported a condition since the restore.
+fn keeps_restored_fault(fleet: &FleetState, node: &Node) -> bool {
+    let is_old = |time: LogTime| time.as_ms() < fleet.restored_ms();
+    let is_cleared = node.scheduler.as_ref().is_some_and(|record| record.cordoned_by_us)
+        && node.conditions().iter().all(|one| is_old(one.last_seen));
+    !is_cleared
+        && fleet.mode_of(node) == Mode::Repair
+        && node.faults().any(|fault| fault.event.is_some())
+        && node.faults().all(|fault| is_old(fault.last_seen))
+}
+
+/// Lists the first nodes, or returns `None` if there are none.
+fn named(mut nodes: Vec<String>) -> Option<String> {
     let more = nodes.len().saturating_sub(NAMED);
     nodes.truncate(NAMED);
     nodes.extend((more > 0).then(|| format!("and {more} more")));
-    Ok((!nodes.is_empty()).then(|| {
-        format!(
-            "Navarch would lift its cordons in {name} that the restored state lacks, although the \
-             nodes may be faulty: {}; keep a node out of service with `navarch cordon NODE`",
-            nodes.join(", ")
-        )
-    }))
+    (!nodes.is_empty()).then(|| nodes.join(", "))
 }
 
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
 
-    use navarch_proto::fleet::{BeginAdoption, proposal::Kind};
+    use navarch_proto::fleet::{BeginAdoption, UncordonNode, proposal::Kind};
 
     use crate::{instance::adopter::Adopter, scheduler::scheduling_test::world};
 
@@ -79,5 +114,32 @@ mod tests {
         world.cordon();
         assert_eq!(world.fleet.reconcile(&mut adopter).last_error, of_providers);
         assert_eq!(world.slurm.take_calls(), [""; 0]);
+    }
+
+    #[tokio::test(flavor = "current_thread")]
+    async fn restored_fault_of_a_node_in_service_is_an_objection_until_it_is_cleared() {
+        let mut world = world(4, 0);
+        world.slurm.change("n1", |node| {
+            node.cordoned_by_others = Some("NHC: gpu".to_owned());
+            node.is_cordoned_automatically = true;
+        });
+        world.report_xid(95);
+        world.poll().await;
+        world.fleet.advance(5).await;
+        world.fleet.accept(Kind::BeginAdoption(BeginAdoption {
+            machine_tag: "old".to_owned(),
+            restored_ms: world.fleet.now_ms(),
+            ..BeginAdoption::default()
+        }));
+        let notifiers = Arc::new(world.slurm.notifiers());
+        let mut adopter = Adopter::new(Arc::clone(&world.fleet.providers), notifiers);
+        let mut objects =
+            || world.fleet.reconcile(&mut adopter).last_error.contains("repaired: m-i1;");
+        assert!(!objects(), "the node is still drained");
+        world.slurm.change("n1", |node| node.cordoned_by_others = None);
+        assert!(objects());
+        let node_id = "m-i1".to_owned();
+        world.fleet.accept(Kind::UncordonNode(UncordonNode { node_id, ..UncordonNode::default() }));
+        assert!(!objects(), "the fault is cleared");
     }
 }
