@@ -197,6 +197,9 @@ fn hold(fleet: &FleetState, node: &Node, one: &NodeHold, now: LogTime) -> String
         "operator" => {
             (format!("maintenance by {name}"), format!("`navarch uncordon {id}` ends it"))
         }
+        "scheduler" if node.is_being_removed() => {
+            return format!("unschedulable while the machine's owner removes it: {}", one.reason);
+        }
         "scheduler" => (
             "maintenance by the scheduler's administrator".to_owned(),
             "the maintenance ends when the node is resumed in the scheduler".to_owned(),

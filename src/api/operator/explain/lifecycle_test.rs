@@ -2,7 +2,8 @@ use navarch_fleet::{LogTime, OperationId};
 use navarch_proto::{
     api::{HealthStatus, NodeMetadata, RegisterNodeRequest},
     fleet::{
-        CordonNode, CreateOperation, RecordVerdict, RegisterNode, UncordonNode, proposal::Kind,
+        CordonNode, CreateOperation, MachineActivity, RecordSchedulerNodes, RecordVerdict,
+        RegisterNode, SchedulerNodeRecord, UncordonNode, proposal::Kind,
     },
 };
 use navarch_store::{
@@ -85,6 +86,25 @@ async fn explanation_shows_when_a_cordon_expires_and_automatic_repairs_resume() 
     assert_explains(&store, &["hold: maintenance by ada", "expires in 4 h"]);
     fail_check(&store);
     assert_explains(&store, &["from automatic repair ends in 4 h"]);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn removal_by_the_owner_is_not_explained_as_an_administrators_maintenance() {
+    for (activity, expected) in [
+        (MachineActivity::Unspecified, "hold: maintenance by the scheduler's administrator"),
+        (MachineActivity::Removing, "hold: unschedulable while the machine's owner removes it"),
+    ] {
+        let store = fleet();
+        let record = SchedulerNodeRecord {
+            node_id: "n".to_owned(),
+            cordoned_by_others: "cordoned".to_owned(),
+            activity: activity.into(),
+            ..Default::default()
+        };
+        let records = RecordSchedulerNodes { nodes: vec![record], joined: Vec::new() };
+        accept(&store, Kind::RecordSchedulerNodes(records));
+        assert_explains(&store, &[expected]);
+    }
 }
 
 #[tokio::test(flavor = "current_thread")]
