@@ -3,11 +3,14 @@
 use std::sync::Arc;
 
 use navarch_fleet::{GPU_PROCESSES_LABEL, InstanceState, LogTime};
-use navarch_proto::api::{GpuProcesses, Incident};
+use navarch_proto::{
+    api::{GpuProcesses, Incident},
+    fleet::{CancelOperation, CreateOperation, proposal::Kind},
+};
 
 use super::waits::Waits;
 use crate::{
-    alert::alerts::Alerts,
+    alert::{alerts::Alerts, sources::ProblemSource as _},
     breaker::missing_instances::MissingInstances,
     scheduler::silences::Silences,
     testing::fixture::{Fixture, NODE},
@@ -56,6 +59,32 @@ async fn lost_agent_of_a_busy_machine_raises_an_alert_until_a_cordon_saves_its_j
     }
     assert!(!fleet.alerts().concat().contains("agent-lost"));
     assert_eq!((fleet.instance_state(NODE), fleet.command(NODE)), (InstanceState::Running, None));
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn lost_agent_in_a_manual_repair_is_a_problem_despite_a_cordon_until_the_repair_is_canceled()
+{
+    let mut fleet = busy("").await;
+    let problems = |fleet: &Fixture| {
+        Waits(fleet.schedulers.clone()).problems(&fleet.world.fleet(), fleet.world.now_ms())
+    };
+    fleet.lose(NODE).await;
+    fleet.world.accept(Kind::CreateOperation(CreateOperation {
+        node_id: NODE.to_owned(),
+        cause: "operator".to_owned(),
+        action: "replace".to_owned(),
+        ..Default::default()
+    }));
+    fleet.cordon(NODE, 0);
+    fleet.run(5).await;
+    let id = fleet.operation(NODE).unwrap().id;
+    let remedy = format!("`navarch operation cancel {id}` to keep it");
+    assert!(problems(&fleet).iter().any(|one| one.text.ends_with(&remedy)));
+    let cancel = CancelOperation { operation_id: id.0, by_operator: true, ..Default::default() };
+    fleet.world.accept(Kind::CancelOperation(cancel));
+    fleet.run(5).await;
+    assert!(!problems(&fleet).iter().any(|one| one.text.ends_with("to keep it")));
+    assert_eq!(fleet.instance_state(NODE), InstanceState::Running);
 }
 
 #[tokio::test(flavor = "current_thread")]

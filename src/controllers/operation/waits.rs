@@ -42,10 +42,12 @@ impl Waits {
     /// Reports a lost node whose jobs may still run, and will end with its operation.
     fn for_agent(&self, fleet: &FleetState, node: &Node, now: LogTime) -> Option<Problem> {
         let operation = node.operation().filter(|one| one.cause != Cause::Interruption)?;
+        // Neither maintenance nor the agent's return stops a manual repair.
+        let is_manual = operation.cause == Cause::Operator;
         let is_at_risk = node.is_lost()
             && matches!(operation.step(), Some(Step::LaunchReplacement | Step::Drain))
             && !fleet.has_workload_system(node)
-            && node.maintenance_since().is_none()
+            && (is_manual || node.maintenance_since().is_none())
             && fleet.stop_reason(node, now).is_none()
             && self.0.observe(fleet, node, now).occupancy != Occupancy::Free;
         let id = is_at_risk.then_some(node.id.as_str())?;
@@ -57,9 +59,13 @@ impl Waits {
             Some(at) => format!("at {}", at.to_timestamp()),
             None => "after its drain".to_owned(),
         };
+        let remedy = match is_manual {
+            true => format!("cordon the node and run `navarch operation cancel {}`", operation.id),
+            false => format!("start the {what}, or cordon the node"),
+        };
         let text = format!(
             "node {id} is lost: {finding}; operation {} restarts or terminates the machine {when}; \
-             start the {what}, or cordon the node to keep it",
+             {remedy} to keep it",
             operation.id
         );
         Some(Problem::of_node(ProblemKind::AgentLost, node, text).alert_after(DRAIN_START))

@@ -215,10 +215,18 @@ fn view(
     // spares.
     let spares =
         fleet.wanted_spares(&spec.name, pool.target).min(counts.size().saturating_sub(pool.target));
+    // A spare fills a vacancy within seconds, unless it is kept for its own NVLink domain.
+    let activating = match spec.spares == 0 || spec.spares_per_nvlink_domain {
+        true => 0,
+        false => {
+            let ready = u32::try_from(fleet.ready_spares(&spec.name).count()).unwrap_or(u32::MAX);
+            ready.min(fleet.vacancies(pool))
+        }
+    };
     PoolView {
         target: pool.target,
         size: counts.size() - spares,
-        healthy: counts.running.saturating_sub(unavailable.out_of_service),
+        healthy: counts.running.saturating_sub(unavailable.out_of_service) + activating,
         booting: counts.provisioning + counts.pending_registration,
         replacing: counts.terminating + counts.failed_with_machine + unavailable.to_be_replaced,
         limits: Limits { min: spec.min_nodes, max: spec.max_nodes },

@@ -171,6 +171,25 @@ async fn autoscaler_does_not_compensate_for_a_node_that_an_operator_is_replacing
     assert_eq!(planned(&world), [""; 0]);
 }
 
+#[tokio::test(flavor = "current_thread")]
+async fn autoscaler_does_not_compensate_for_a_node_that_a_spare_is_about_to_cover() {
+    use navarch_proto::fleet::DrainNode;
+
+    use crate::pool::spares::Spares;
+
+    let world = running(PoolSpec { spares: 1, ..scaled(2, 6) }, 2, 50.0);
+    world.running("i3", "a");
+    heartbeat(&world, 3, 50.0);
+    world.reconcile(&mut Spares::new(Arc::clone(&world.liveness), Schedulers::default()));
+    assert_eq!(world.fleet().ready_spares("a").count(), 1);
+    let nodes = ["m-i1", "m-i2", "m-i3"].into_iter();
+    let active = nodes.filter(|node| world.node(node).spare_since.is_none());
+    for (node, expected) in active.zip([vec![], vec!["target a 3"]]) {
+        world.accept(Kind::DrainNode(DrainNode { node_id: node.to_owned(), ..Default::default() }));
+        assert_eq!(planned(&world), expected, "{node}");
+    }
+}
+
 fn pass(world: &TestFleet) -> u32 {
     world.reconcile(&mut autoscaler(world)).steps
 }
