@@ -82,7 +82,7 @@ fn print_tables(
     }
     let days = |days: f64| if days < 100.0 { text::amount(days) } else { format!("{days:.1}") };
     printer.line(&format!(
-        "{} to {}: {}; {} of {} observed node-days unavailable\n",
+        "{} to {}: {} from failures; {} of {} observed node-days unavailable\n",
         time(report.since),
         time(report.until),
         counted(total.outages as usize, "outage"),

@@ -46,7 +46,7 @@ pub(crate) fn lines(fleet: &GetFleetStatusResponse, now_ms: u64) -> Vec<(&'stati
 
 fn held(info: &MaintenanceInfo, now_ms: u64) -> String {
     let hold = info.hold.clone().unwrap_or_default();
-    let owner = if hold.name.is_empty() { "the scheduler's administrator" } else { &hold.name };
+    let owner = if hold.name.is_empty() { "a cordon in the scheduler" } else { &hold.name };
     let up_to = if info.is_upper_bound { "up to " } else { "" };
     let cost = info
         .dollars

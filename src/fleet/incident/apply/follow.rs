@@ -239,17 +239,29 @@ fn recount(state: &mut FleetState, before: &Incident, after: &Incident) {
     state.incidents.count(after, 1);
     let class = IncidentClass::of(after);
     let is_new = before.class != after.class && after.same_cause_as.is_empty();
-    if is_new && class >= IncidentClass::Application {
-        let counter = state.incidents.counter(after);
-        counter.faults = counter.faults.saturating_add(1);
+    // A scheduler often notices a fault before its cause is known, and a counter cannot decrease.
+    // Such an incident is counted when it gets its cause, or when it closes without one.
+    if is_new && class >= IncidentClass::Application && after.fault != SCHEDULER_RULE {
+        count_fault(state, after);
     }
     if is_new && after.domain.is_empty() {
         repairs::note_recurrence(state, after);
     }
 }
 
+fn count_fault(state: &mut FleetState, incident: &Incident) {
+    let counter = state.incidents.counter(incident);
+    counter.faults = counter.faults.saturating_add(1);
+}
+
 fn close(state: &mut FleetState, mut record: Record, resolution: &str) {
-    let now = state.log_time;
+    let (now, incident) = (state.log_time, &record.incident);
+    if incident.fault == SCHEDULER_RULE
+        && incident.outages == 1
+        && IncidentClass::of(incident) == IncidentClass::Software
+    {
+        count_fault(state, incident);
+    }
     state.incidents.stop(&mut record, now.as_ms());
     state.incidents.count_duration(&record.incident, now.as_ms().saturating_sub(record.opened_ms));
     record.incident.ended_at = Some(now.to_timestamp());

@@ -482,6 +482,34 @@ fn dead_machine_is_down_from_its_last_heartbeat_even_if_its_scheduler_notices_fi
 }
 
 #[test]
+fn fault_that_the_scheduler_notices_first_is_counted_once() {
+    for (is_down, expected) in [(true, "unreachable"), (false, "software")] {
+        let mut fleet = fleet_at(HIGHEST_LEVEL);
+        for reason in ["Not responding", ""] {
+            let nodes = vec![log::SchedulerNodeRecord {
+                node_id: "n0".to_owned(),
+                cordoned_by_others: reason.to_owned(),
+                is_automatic: !reason.is_empty(),
+                ..Default::default()
+            }];
+            fleet.accept(Kind::RecordSchedulerNodes(log::RecordSchedulerNodes {
+                nodes,
+                joined: Vec::new(),
+            }));
+            fleet.advance(MINUTE);
+            if is_down {
+                silence(&mut fleet, "n0", "down");
+            }
+        }
+        let counted = fleet.state.incident_counters().filter(|one| one.faults > 0);
+        assert_eq!(
+            counted.map(|one| (&*one.class, one.faults)).collect::<Vec<_>>(),
+            [(expected, 1)]
+        );
+    }
+}
+
+#[test]
 fn gpus_that_the_agent_cannot_read_count_toward_lost_gpu_hours() {
     let mut fleet = fleet_at(HIGHEST_LEVEL);
     let mut request = node_request("amd", &[(navarch_fleet::UNREAD_GPUS_LABEL, "4")]);
