@@ -15,7 +15,7 @@ use crate::{
     alert::{alerts::Alerts, sources::ProblemSource as _},
     breaker::missing_instances::MissingInstances,
     scheduler::silences::Silences,
-    testing::fixture::{Fixture, NODE},
+    testing::fixture::{Fixture, NODE, xid},
 };
 
 /// Returns a fleet in which `NODE` has a GPU process.
@@ -132,30 +132,61 @@ async fn new_leader_does_not_take_the_idle_gpus_of_a_lost_node_for_the_end_of_it
     assert!(matches!(seen.occupancy, Occupancy::Unknown(_)), "{seen:?}");
 }
 
-#[tokio::test(flavor = "current_thread")]
-async fn job_that_delays_a_termination_stays_protected_when_its_agent_falls_silent() {
-    let mut fleet = busy("").await;
-    let follow_drain_and_clear = |fleet: &Fixture| {
-        let (node, now) = (fleet.world.node(NODE), LogTime::from_ms(fleet.world.now_ms()));
-        let seen = fleet.schedulers.observe(&fleet.world.fleet(), &node, now);
-        if let Some(step) = conclude(&fleet.world.fleet(), &node, &seen, "free", now) {
-            fleet.world.accept(step);
-        }
-        let state = fleet.world.fleet();
-        state.clear_call(state.instance("i1").unwrap(), Step::Terminate, |_| seen, now).is_ok()
-    };
+/// Follows the drain of `NODE`, and returns whether its provider may terminate the machine.
+fn may_terminate(fleet: &Fixture) -> bool {
+    let (node, now) = (fleet.world.node(NODE), LogTime::from_ms(fleet.world.now_ms()));
+    let seen = fleet.schedulers.observe(&fleet.world.fleet(), &node, now);
+    if let Some(step) = conclude(&fleet.world.fleet(), &node, &seen, "free", now) {
+        fleet.world.accept(step);
+    }
+    let state = fleet.world.fleet();
+    state.clear_call(state.instance("i1").unwrap(), Step::Terminate, |_| seen, now).is_ok()
+}
+
+fn drain(fleet: &Fixture) {
     fleet.world.accept(Kind::DrainNode(DrainNode { node_id: NODE.into(), ..Default::default() }));
+}
+
+/// Returns a fleet in which the machine of `NODE` is to be terminated, because it was free.
+async fn terminating() -> Fixture {
+    let mut fleet = busy("").await;
+    drain(&fleet);
     report(&mut fleet, false).await;
-    assert!(follow_drain_and_clear(&fleet));
+    assert!(may_terminate(&fleet));
     fleet.world.accept(Kind::TerminateInstance(TerminateInstance {
         instance_id: "i1".to_owned(),
         witness: Witness::Idle.into(),
         ..Default::default()
     }));
+    fleet
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn job_that_delays_a_termination_stays_protected_when_its_agent_falls_silent() {
+    let mut fleet = terminating().await;
     report(&mut fleet, true).await;
-    assert!(!follow_drain_and_clear(&fleet));
+    assert!(!may_terminate(&fleet));
     fleet.world.advance(600).await;
-    assert!(!follow_drain_and_clear(&fleet), "the agent is silent");
+    assert!(!may_terminate(&fleet), "the agent is silent");
+    let problems =
+        Waits(fleet.schedulers.clone()).problems(&fleet.world.fleet(), fleet.world.now_ms());
+    assert!(problems.iter().any(|one| one.text.ends_with("terminate i1 --force`")), "{problems:?}");
     report(&mut fleet, false).await;
-    assert!(follow_drain_and_clear(&fleet));
+    assert!(may_terminate(&fleet));
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn repeated_drain_does_not_delay_a_termination() {
+    let fleet = terminating().await;
+    drain(&fleet);
+    assert!(!fleet.world.node(NODE).delays_termination());
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn fault_is_an_incident_while_a_job_delays_the_termination() {
+    let mut fleet = terminating().await;
+    report(&mut fleet, true).await;
+    assert!(!may_terminate(&fleet));
+    fleet.event(NODE, xid(79, "reboot", "")).await;
+    assert_eq!(incident(&fleet, NODE).class, "hardware");
 }

@@ -80,17 +80,17 @@ impl Waits {
     ) -> Option<(String, Duration)> {
         let operation = node.operation();
         let next = operation.filter(|one| one.command.is_none()).and_then(Operation::step);
-        let is_terminating = fleet.instance_of(node).is_some_and(|one| !one.is_live());
+        let terminating = fleet.instance_of(node).filter(|one| !one.is_live());
         let is_draining = matches!(node.administrative, SchedulingState::Draining(_));
         let waits = node.administrative.unfinished_drain().is_some()
-            || (is_draining && is_terminating)
+            || (is_draining && terminating.is_some())
             || next.is_some_and(Step::ends_work);
         // A lost node that its scheduler protects has an alert of its own.
         if !waits || self.0.protection(fleet, node, now.as_ms()).is_some() {
             return None;
         }
         let seen = self.0.observe(fleet, node, now);
-        let is_clear = match fleet.instance_of(node).filter(|_| is_terminating) {
+        let is_clear = match terminating {
             Some(one) => fleet.clear_call(one, Step::Terminate, |_| seen.clone(), now).is_ok(),
             None => fleet.clear(node, &seen, now).is_ok() && seen.obstacle.is_none(),
         };
@@ -108,7 +108,10 @@ impl Waits {
             Some(_) => STUCK_FOR,
             None => is_long.then_some(Duration::ZERO)?,
         };
-        Some((describe(node, &seen, deadline), lasting))
+        let text = describe(node, &seen, deadline);
+        let Some(instance) = terminating else { return Some((text, lasting)) };
+        let force = format!("navarch instance terminate {} --force", instance.id);
+        Some((format!("{text}; to end the work, run `{force}`"), lasting))
     }
 }
 

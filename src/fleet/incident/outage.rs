@@ -157,9 +157,11 @@ impl FleetState {
             .filter(|_| is_leaving || is_repaired || (unusable.is_some() && failure.is_some()))
             .map(Outage::continued);
         let unusable = unusable.filter(|_| silence.is_none() && continued.is_none());
-        let own =
-            [planned, self.failed_preflight(node), reported].map(|one| one.filter(|_| !is_leaving));
-        let all = own.into_iter().chain([unusable, silence.filter(|_| !is_expected), continued]);
+        let own = [planned, self.failed_preflight(node)].map(|one| one.filter(|_| !is_leaving));
+        // A fault matters for as long as a job keeps the machine.
+        let reported = reported.filter(|_| !is_leaving || node.delays_termination());
+        let silence = silence.filter(|_| !is_expected);
+        let all = own.into_iter().chain([reported, unusable, silence, continued]);
         let worst = all.flatten().max_by_key(|one| one.class)?;
         // All of an incident's failures count under the first one.
         Some(failure.filter(|_| worst.class.is_failure()).map_or(worst, Outage::continued))

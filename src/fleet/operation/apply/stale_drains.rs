@@ -39,7 +39,8 @@ pub(super) fn request(
     if state.supports(Feature::Occupancy) {
         edit(state, node.id.as_str(), |one| one.drain_requested_at = Some(context.now));
     }
-    reopen(state, context, node, reason)
+    // Only work that a witness has seen delays a termination.
+    !state.is_leaving(node) && reopen(state, context, node, reason)
 }
 
 /// Reopens a finished drain, and returns whether it did. Level 2 does so only for a webhook. If the
