@@ -44,11 +44,11 @@ mod resumptions;
 
 use std::{
     collections::{HashMap, HashSet},
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::Mutex,
 };
 
 use async_trait::async_trait;
-use navarch_host::Clock;
+use navarch_host::{Clock, lock};
 use reqwest::Method;
 use serde_json::json;
 
@@ -102,27 +102,19 @@ impl Slurm {
         })
     }
 
-    fn finished(&self) -> MutexGuard<'_, Finished> {
-        self.finished.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn restarts(&self) -> MutexGuard<'_, Restarts> {
-        self.restarts.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Lists the nodes, and checks whether slurmctld has restarted.
     async fn nodes(&self) -> Result<Vec<Node>, SchedulerError> {
         let nodes: Vec<Node> = self.api.list("nodes").await?;
-        // The first of a series of failures counts as a restart.
-        let statistics = self.api.statistics().await.unwrap_or_default();
-        let has_restarted = self.restarts().detect(statistics);
+        // Missing statistics are no evidence of a restart, which would undo an operator's resume.
+        let statistics = self.api.statistics().await;
+        let has_restarted = statistics.is_ok_and(|one| lock(&self.restarts).detect(one));
         // The first list may be from before the restart.
         if has_restarted { self.api.list("nodes").await } else { Ok(nodes) }
     }
 
     /// Sets a node down, which ends its jobs.
     async fn set_down(&self, node: &str, reason: &str) -> Result<(), SchedulerError> {
-        self.finished().record_set_down(node, self.clock.wall_ms());
+        lock(&self.finished).record_set_down(node, self.clock.wall_ms());
         self.change(node, "DOWN", reason).await
     }
 
@@ -148,7 +140,7 @@ impl Slurm {
         let names = snapshot.nodes.iter().enumerate();
         let names: HashMap<_, _> = names.map(|(at, node)| (node.name.clone(), at)).collect();
         let running = job::running_tasks(&jobs);
-        let mut waited = self.waited.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut waited = lock(&self.waited);
         let mut waiting = HashSet::new();
         for job in &jobs {
             match job.placement() {
@@ -192,9 +184,9 @@ impl Scheduler for Slurm {
 
     async fn snapshot(&self) -> Result<Snapshot, SchedulerError> {
         let mut nodes = self.nodes().await?;
-        let lost_drains = self.restarts().lost_drains(&nodes);
+        let lost_drains = lock(&self.restarts).lost_drains(&nodes);
         let now_ms = self.clock.wall_ms();
-        self.resumptions.lock().unwrap_or_else(PoisonError::into_inner).correct(&mut nodes, now_ms);
+        lock(&self.resumptions).correct(&mut nodes, now_ms);
         let jobs: Vec<Job> = self.api.list("jobs").await?;
         let uses: Vec<_> = nodes.iter().map(|node| (node.is_busy(), node.used_gpus())).collect();
         let nodes =
@@ -204,7 +196,7 @@ impl Scheduler for Slurm {
         for (node, is_lost) in snapshot.nodes.iter_mut().zip(lost_drains) {
             node.was_never_cordoned = is_lost;
         }
-        self.finished().update(&jobs);
+        lock(&self.finished).update(&jobs);
         self.add_jobs(jobs, &limits, &mut snapshot)?;
         // Slurm may not be configured to track GPUs. A node without a GPU count is taken to have no
         // GPUs only if another node or a pending job has a GPU count.
@@ -230,7 +222,7 @@ impl Scheduler for Slurm {
     }
 
     async fn finished_work(&self, after_ms: u64) -> Result<Vec<FinishedWork>, SchedulerError> {
-        Ok(self.finished().after(after_ms))
+        Ok(lock(&self.finished).after(after_ms))
     }
 
     async fn hold(&self, node: &str, reason: &str) -> Result<(), SchedulerError> {
