@@ -90,12 +90,15 @@ impl<'a> ScaleDownPlan<'a> {
         self.unconfirmed.contains(instance.id.as_str())
     }
 
+    /// Returns whether a candidate's GPU processes were active recently, or `None` if it has none.
+    pub fn has_active_processes(&self, instance: &Instance) -> Option<bool> {
+        self.processes.get(instance.id.as_str()).copied()
+    }
+
     /// Returns the machines that are removed unless a workload system objects.
     pub fn removals(&self) -> Vec<&'a Instance> {
         let mut removals = self.candidates.clone();
-        removals.sort_by_key(|one| {
-            (!self.may_be_gone(one), self.processes.get(one.id.as_str()).copied())
-        });
+        removals.sort_by_key(|one| (!self.may_be_gone(one), self.has_active_processes(one)));
         removals.truncate(self.count);
         removals
     }

@@ -127,7 +127,7 @@ fn add_instance_location(
 ) {
     let instance = match known.filter(|node| !node.is_gone()) {
         Some(node) if node.region.is_empty() && node.zone.is_empty() => None,
-        Some(node) => node.instance_id.as_ref().and_then(|id| fleet.instance(id.as_str())),
+        Some(node) => fleet.instance_of(node),
         None => fleet
             .instance_by_ref(&request.provider, &request.node_id)
             .or_else(|| fleet.find_instance(&request.node_id)),
@@ -285,6 +285,22 @@ fn node_config(settings: &Settings, nodes: usize) -> NodeConfig {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::operator::instance::held_machines_test::fleet;
+
+    #[tokio::test(flavor = "current_thread")]
+    async fn new_node_has_the_location_of_its_instance_unless_its_agent_reports_one() {
+        let fleet = fleet().view().fleet;
+        for (node, zone, expected) in [("m1", "", "eu"), ("m1", "us-1", ""), ("other", "", "")] {
+            let mut request = RegisterNodeRequest {
+                node_id: node.to_owned(),
+                provider: "cloud".to_owned(),
+                zone: zone.to_owned(),
+                ..Default::default()
+            };
+            add_instance_location(&fleet, None, &mut request);
+            assert_eq!((&*request.region, &*request.zone), (expected, zone), "{node}");
+        }
+    }
 
     #[test]
     fn agent_lacking_a_live_nodes_secret_is_asked_to_retry_after_that_nodes_heartbeat_timeout() {

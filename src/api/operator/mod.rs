@@ -11,7 +11,7 @@ mod explain;
 mod get_fleet_status;
 mod health;
 pub(crate) mod incident;
-mod instance;
+pub(crate) mod instance;
 mod node;
 mod operation;
 mod pause;

@@ -116,7 +116,11 @@ impl ScaleDown {
         let is_held = |one: &Instance| self.is_held(fleet, one, now_ms);
         let occupation = |one: &Instance| {
             let by_scheduler = view.map_or(Occupation::Idle, |view| view.occupation(fleet, one));
-            self.by_agent(fleet, one).map_or(by_scheduler, |other| other.max(by_scheduler))
+            match plan.has_active_processes(one) {
+                Some(true) => by_scheduler.max(Occupation::Busy),
+                Some(false) => by_scheduler.max(Occupation::Serving),
+                None => by_scheduler,
+            }
         };
         // Machines that the cloud is taking are sorted first, and then idle ones. If an idle machine's
         // drain is being delayed after a refusal, the pool waits instead of draining a busy machine.
@@ -140,15 +144,6 @@ impl ScaleDown {
             }
         }
         choice
-    }
-
-    /// Returns how a machine is used, if its agent last reported GPU processes.
-    fn by_agent(&self, fleet: &FleetState, instance: &Instance) -> Option<Occupation> {
-        let node = fleet.node_of_instance(instance.id.as_str()).filter(|node| !node.is_lost())?;
-        let (report, _) = self.liveness.witnesses().processes(node.number)?;
-        let is_idle = fleet.are_processes_idle(node, &report);
-        let occupation = if is_idle { Occupation::Serving } else { Occupation::Busy };
-        (report.in_use && fleet.counts_gpu_processes(node)).then_some(occupation)
     }
 
     /// Returns whether the workload system recently refused to drain the instance's node, so that

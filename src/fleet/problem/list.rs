@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     breaker::model::BreakerScope, compat::feature::Feature, node::model::Node,
-    operation::hold::HoldOwner, state::FleetState, time::LogTime,
+    operation::hold::HoldOwner, state::FleetState, text::some_of, time::LogTime,
 };
 
 /// More problems of one kind than this in one pool are combined.
@@ -171,14 +171,12 @@ fn merge(mut parts: Vec<&mut Problem>, pool: &str) -> Option<Problem> {
     let (first, count) = (parts.first()?, parts.len());
     let (noun, _) = first.subject.split_once('/')?;
     let names = parts.iter().filter_map(|one| Some(one.subject.split_once('/')?.1));
-    let names = names.take(MAX_NAMED).collect::<Vec<_>>().join(", ");
-    let more =
-        if count > MAX_NAMED { format!(" and {} more", count - MAX_NAMED) } else { String::new() };
+    let names = some_of(names, MAX_NAMED);
     let owner = if pool.is_empty() { String::new() } else { format!(" of pool {pool}") };
     let text = match count {
         1 => first.text.clone(),
         _ => format!(
-            "{count} {noun}s{owner} have the same problem ({names}{more}); for example, {}",
+            "{count} {noun}s{owner} have the same problem ({names}); for example, {}",
             first.text
         ),
     };

@@ -6,6 +6,7 @@ use std::{
 };
 
 use futures::{StreamExt as _, future::join_all};
+use navarch_fleet::some_of;
 use navarch_host::{Clock, Instant};
 use navarch_outbound::TransportError;
 use tokio::sync::Mutex;
@@ -242,18 +243,11 @@ fn unreachable_error(silent: &[(&Host, String)]) -> Result<(), ProviderError> {
     if silent.is_empty() {
         return Ok(());
     }
-    let named = silent
-        .iter()
-        .take(MAX_HOSTS_IN_ERROR)
-        .map(|(host, why)| format!("{} ({why})", host.name()));
-    let more = match silent.len().saturating_sub(MAX_HOSTS_IN_ERROR) {
-        0 => String::new(),
-        more => format!(" and {more} more"),
-    };
+    let hosts = silent.iter().map(|(host, why)| format!("{} ({why})", host.name()));
     Err(ProviderError::Unanswered(format!(
-        "cannot determine whether these hosts are in use, because they do not respond: {}{more}; \
+        "cannot determine whether these hosts are in use, because they do not respond: {}; \
          repair them, or set out_of_service: true for them",
-        named.collect::<Vec<_>>().join(", ")
+        some_of(hosts, MAX_HOSTS_IN_ERROR)
     )))
 }
 

@@ -1,4 +1,5 @@
 use navarch_client::rpc::{GetFleetStatus, ListInstances};
+use navarch_fleet::some_of;
 use navarch_proto::api::{
     GetFleetStatusRequest, InstanceInfo, InstanceState, ListInstancesRequest, ListNodesRequest,
     NodeInfo, NodeStatus, PoolInfo,
@@ -161,18 +162,12 @@ fn has_machine(instance: &InstanceInfo) -> bool {
 }
 
 /// Formats a list such as `pools a, b and 3 more`. Returns `None` if `names` is empty.
-fn listed(what: &str, mut names: Vec<String>) -> Option<String> {
+fn listed(what: &str, names: Vec<String>) -> Option<String> {
     if names.is_empty() {
         return None;
     }
     let plural = if names.len() == 1 { "" } else { "s" };
-    let more = names.len().saturating_sub(SHOWN);
-    names.truncate(SHOWN);
-    let names = names.join(", ");
-    Some(match more {
-        0 => format!("{what}{plural} {names}"),
-        more => format!("{what}{plural} {names} and {more} more"),
-    })
+    Some(format!("{what}{plural} {}", some_of(names, SHOWN)))
 }
 
 #[cfg(test)]

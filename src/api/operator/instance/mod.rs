@@ -4,5 +4,5 @@ pub(super) mod adopt_instance;
 pub(super) mod adopt_mode;
 pub(super) mod end_adoption;
 #[cfg(test)]
-pub(super) mod held_machines_test;
+pub(crate) mod held_machines_test;
 pub(super) mod terminate_instance;
