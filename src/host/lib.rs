@@ -32,6 +32,7 @@ mod open_files;
 mod plain_text;
 pub mod planted;
 mod program;
+mod resolver;
 mod shared_rng;
 mod spawner;
 mod unvectored;

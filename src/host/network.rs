@@ -13,6 +13,8 @@ use tokio::{
     net::{TcpListener, TcpSocket, TcpStream, lookup_host},
 };
 
+use crate::resolver::resolve;
+
 /// The listen backlog. It is large enough for a whole fleet reconnecting after a failover.
 const BACKLOG: u32 = 4_096;
 
@@ -218,8 +220,8 @@ impl Network for SystemNetwork {
     }
 
     fn connect(&self, host: &str, port: u16) -> BoxFuture<'static, io::Result<Stream>> {
-        let host = host.to_owned();
-        Box::pin(async move { TcpStream::connect((host, port)).await.map(Stream::tcp) })
+        let addresses = resolve(host.to_owned(), port);
+        Box::pin(async move { TcpStream::connect(&*addresses.await?).await.map(Stream::tcp) })
     }
 }
 

@@ -12,8 +12,6 @@ import os
 import re
 import shutil
 import signal
-import socket
-import struct
 import subprocess
 import sys
 import tarfile
@@ -22,6 +20,7 @@ import uuid
 from pathlib import Path
 from typing import Any
 
+import name_server
 from programs import PROGRAM, Programs, kill, wait_for
 
 from cluster import ADMIN, GATEWAY, HOME, IMAGE, PAUSE, ROOT, Cluster, run
@@ -110,7 +109,7 @@ class PrivateCluster(Cluster):
         common = [f"--kubeconfig={self.admin_file}", "--secure-port=0", "--leader-elect=false"]
         self.start("kube-scheduler", *common)
         self.start("kube-controller-manager", *common, f"--root-ca-file={self.ca_file}", f"--controllers={CONTROLLERS}", "--flex-volume-plugin-dir=/var/lib/volume-plugins")
-        threading.Thread(target=self.serve_dns, daemon=True).start()
+        threading.Thread(target=name_server.serve, args=(GATEWAY, self.addresses), daemon=True).start()
         self.node(
             clusterDNS=[GATEWAY], clusterDomain="cluster.local", volumePluginDir="/var/lib/volume-plugins",
             makeIPTablesUtilChains=False, nodeStatusUpdateFrequency="2s",
@@ -163,24 +162,11 @@ class PrivateCluster(Cluster):
         files = {"layer.tar": layer, "config.json": json.dumps(image).encode(), "manifest.json": json.dumps(manifest).encode()}
         run(*self.ctr, "images", "import", "-", input=archive(files))
 
-    def serve_dns(self) -> None:
-        """Resolves the Pods of headless Services from their EndpointSlices. Source: RFC 1035, section 4.1."""
-        with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as server:
-            server.bind((GATEWAY, 53))
-            while True:
-                query, client = server.recvfrom(512)
-                end, labels = 12, []
-                while length := query[end]:
-                    labels.append(query[end + 1:end + 1 + length].decode())
-                    end += 1 + length
-                is_ipv4 = query[end + 2] == 1
-                is_pod = labels[3:] in (["svc"], ["svc", "cluster", "local"])
-                found = self.addresses(*labels[:3]) if is_pod and is_ipv4 else []
-                records = [struct.pack("!HHHIH", 0xC00C, 1, 1, 0, 4) + socket.inet_aton(one) for one in found]
-                header = struct.pack("!5H", 0x8580 if is_pod else 0x8583, 1, len(records), 0, 0)
-                server.sendto(b"".join([query[:2], header, query[12:end + 5], *records]), client)
-
-    def addresses(self, host: str, service: str, namespace: str) -> list[str]:
+    def addresses(self, labels: list[str]) -> list[str]:
+        """Resolves the Pods of headless Services from their EndpointSlices."""
+        if labels[3:] not in (["svc"], ["svc", "cluster", "local"]):
+            return []
+        host, service, namespace = labels[:3]
         path = f"/apis/discovery.k8s.io/v1/namespaces/{namespace}/endpointslices?labelSelector=kubernetes.io/service-name={service}&resourceVersion=0"
         endpoints = [one for part in (self.send("GET", path) or {}).get("items", []) for one in part["endpoints"] or []]
         return [one["addresses"][0] for one in endpoints if one.get("hostname") == host and one["conditions"]["ready"]]

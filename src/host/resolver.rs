@@ -1,0 +1,138 @@
+//! Resolves host names for callers that may time out before DNS answers. For example, every lookup
+//! takes five seconds while the first name server is down (`timeout` in resolv.conf(5)).
+
+use std::{
+    collections::BTreeMap,
+    io,
+    net::{IpAddr, SocketAddr, ToSocketAddrs as _},
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use tokio::sync::watch;
+
+use crate::{Clock, lock};
+
+/// How long a caller waits for a new answer before it uses the previous one, as in RFC 8767. This
+/// leaves most of a connection's timeout of one second.
+const PATIENCE: Duration = Duration::from_millis(200);
+/// A process connects to few names, so this limit only bounds the memory.
+const MAX_NAMES: usize = 1_024;
+
+type Addresses = Arc<[SocketAddr]>;
+type Lookup = watch::Receiver<Option<io::Result<Addresses>>>;
+
+static NAMES: Mutex<BTreeMap<(String, u16), Name>> = Mutex::new(BTreeMap::new());
+
+/// Returns the addresses of `host`, which is a name or an IP address.
+pub(crate) async fn resolve(host: String, port: u16) -> io::Result<Addresses> {
+    if let Ok(address) = host.parse::<IpAddr>() {
+        return Ok(Arc::new([SocketAddr::new(address, port)]));
+    }
+    let key = (host, port);
+    let name = {
+        let mut names = lock(&NAMES);
+        if names.len() >= MAX_NAMES {
+            names.clear();
+        }
+        names.entry(key.clone()).or_default().clone()
+    };
+    name.resolve(move || Ok(key.to_socket_addrs()?.collect())).await
+}
+
+#[derive(Clone, Default)]
+struct Name(Arc<Mutex<State>>);
+
+#[derive(Default)]
+struct State {
+    running: Option<Lookup>,
+    previous: Option<Addresses>,
+}
+
+impl Name {
+    async fn resolve(
+        &self,
+        look_up: impl FnOnce() -> io::Result<Addresses> + Send + 'static,
+    ) -> io::Result<Addresses> {
+        let previous = lock(&self.0).previous.clone();
+        let answer = answer_of(self.start(look_up));
+        match previous {
+            Some(previous) => {
+                Clock::system().timeout(PATIENCE, answer).await.unwrap_or(Ok(previous))
+            }
+            None => answer.await,
+        }
+    }
+
+    /// Starts a lookup, unless one is running. A lookup cannot be canceled, so retries would
+    /// otherwise pile up at a name server that is already slow.
+    fn start(&self, look_up: impl FnOnce() -> io::Result<Addresses> + Send + 'static) -> Lookup {
+        let mut state = lock(&self.0);
+        // A runtime that shuts down drops the lookups that have not begun.
+        if let Some(running) = state.running.as_ref().filter(|one| one.has_changed().is_ok()) {
+            return running.clone();
+        }
+        let (name, (sender, lookup)) = (self.clone(), watch::channel(None));
+        tokio::task::spawn_blocking(move || {
+            let answer = look_up();
+            let mut state = lock(&name.0);
+            state.running = None;
+            if let Ok(addresses) = &answer {
+                state.previous = Some(Arc::clone(addresses));
+            }
+            sender.send_replace(Some(answer));
+        });
+        state.running.insert(lookup).clone()
+    }
+}
+
+async fn answer_of(mut lookup: Lookup) -> io::Result<Addresses> {
+    match lookup.wait_for(Option::is_some).await.as_deref() {
+        Ok(Some(Ok(addresses))) => Ok(Arc::clone(addresses)),
+        Ok(Some(Err(error))) => Err(io::Error::new(error.kind(), error.to_string())),
+        Ok(None) | Err(_) => Err(io::Error::other("the lookup of the host name was canceled")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::mpsc;
+
+    use futures::FutureExt as _;
+
+    use super::*;
+
+    fn at(port: u16) -> Addresses {
+        Arc::new([([127, 0, 0, 1], port).into()])
+    }
+
+    /// Starts a lookup whose caller gives up, and returns the sender of its answer.
+    fn abandon_lookup(name: &Name) -> mpsc::Sender<io::Result<Addresses>> {
+        let (sender, answer) = mpsc::channel();
+        assert!(name.resolve(move || answer.recv().unwrap()).now_or_never().is_none());
+        sender
+    }
+
+    #[tokio::test]
+    async fn late_answer_serves_callers_while_later_lookups_are_slow() {
+        let name = Name::default();
+        let mut sender = abandon_lookup(&name);
+        let outage = Err(io::Error::other("no name server responds"));
+        for (late, expected) in [(Ok(at(1)), 1), (outage, 1), (Ok(at(2)), 2)] {
+            let (running, is_ok) = (name.start(|| panic!("a second lookup")), late.is_ok());
+            sender.send(late).unwrap();
+            assert_eq!(answer_of(running).await.is_ok(), is_ok);
+            sender = abandon_lookup(&name);
+            assert_eq!(name.resolve(|| panic!("a second lookup")).await.unwrap(), at(expected));
+        }
+        sender.send(Ok(at(2))).unwrap();
+    }
+
+    #[tokio::test]
+    async fn error_reaches_the_caller_and_is_not_remembered() {
+        let name = Name::default();
+        let error = name.resolve(|| Err(io::Error::other("no such name"))).await.unwrap_err();
+        assert_eq!(error.to_string(), "no such name");
+        assert_eq!(name.resolve(|| Ok(at(1))).await.unwrap(), at(1));
+    }
+}
