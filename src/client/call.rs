@@ -51,8 +51,8 @@ pub(super) struct Call<'a> {
     attempts: u32,
     /// Whether a replica may have executed the call even though no response arrived.
     unknown: bool,
-    /// Whether any attempt obtained a connection.
-    connected: bool,
+    /// When the call began or last waited for DNS, unless an attempt has obtained a connection.
+    unreachable_since: Option<Instant>,
     /// Replicas that failed permanently because of an untrusted certificate or a TLS mismatch.
     untrusted: BTreeSet<usize>,
     last: Option<(usize, TryError)>,
@@ -89,7 +89,7 @@ impl<'a> Call<'a> {
             rounds: 0,
             attempts: 0,
             unknown: false,
-            connected: false,
+            unreachable_since: Some(started),
             untrusted: BTreeSet::new(),
             last: None,
         })
@@ -159,8 +159,14 @@ impl<'a> Call<'a> {
         };
         let until = self.deadline.min(limit + GRACE);
         let result = dialler.clock.timeout_at(until, work).await;
-        self.connected |= used.is_some();
+        if used.is_some() {
+            self.unreachable_since = None;
+        }
         match (result, used) {
+            (_, None) if dialler.network.is_resolving(replica.address.host()) => {
+                self.unreachable_since = self.unreachable_since.map(|_| dialler.clock.now());
+                Err(TryError::Resolving)
+            }
             (Ok(result), _) => result,
             (Err(_), None) => Err(TryError::Connect("connection timed out".into())),
             (Err(_), Some(activity_probe)) => {
@@ -255,12 +261,13 @@ impl<'a> Call<'a> {
         // One replica's explanation is more useful than the fact that another is down.
         let is_explained =
             matches!(self.last, Some((other, TryError::Unavailable(_))) if other != index);
-        if !(is_explained && matches!(error, TryError::Connect(_))) {
+        if !(is_explained && matches!(error, TryError::Connect(_) | TryError::Resolving)) {
             self.last = Some((index, error));
         }
         let waited = now.since(self.started);
+        let unreachable = self.unreachable_since.zip(self.inner.unreachable_after);
         let hopeless = self.untrusted.len() == self.inner.picker.replicas().len()
-            || !self.connected && self.inner.unreachable_after.is_some_and(|limit| waited >= limit);
+            || unreachable.is_some_and(|(since, limit)| now.since(since) >= limit);
         if hopeless || now >= self.deadline || self.attempts >= self.options.tries {
             return Err(self.final_error(waited));
         }
@@ -290,7 +297,6 @@ impl<'a> Call<'a> {
         let last = self.last.take();
         let last_error = match &last {
             Some((index, error)) => {
-                // Every other error comes from a running replica.
                 let advice = match error {
                     TryError::Connect(_) => "; check that a replica is running at that address",
                     _ => "",
@@ -303,6 +309,7 @@ impl<'a> Call<'a> {
             Some((
                 _,
                 TryError::Connect(_)
+                | TryError::Resolving
                 | TryError::Overloaded
                 | TryError::Untrusted(_)
                 | TryError::WrongScheme(_)

@@ -19,7 +19,7 @@ use navarch_host::{Clock, FakeClock, Network, ServerSocket, Stream, SystemSpawne
 use navarch_proto::api::HeartbeatRequest;
 use tokio_util::sync::CancellationToken;
 
-use crate::{Balance, CallOptions, Client, ClientOptions, Failure, rpc::Heartbeat};
+use crate::{Balance, CallError, CallOptions, Client, ClientOptions, Failure, rpc::Heartbeat};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -171,4 +171,44 @@ async fn only_a_client_pinned_to_one_replica_closes_connections_that_are_idle_fo
         }
         assert_eq!(fixture.time_out(SECOND).await, connections, "{balance:?} after {idle_s} s");
     }
+}
+
+/// A network whose name servers never answer.
+#[derive(Debug)]
+struct SilentDns;
+
+impl Network for SilentDns {
+    fn listen(&self, _: SocketAddr) -> BoxFuture<'static, io::Result<ServerSocket>> {
+        future::pending().boxed()
+    }
+
+    fn connect(&self, _: &str, _: u16) -> BoxFuture<'static, io::Result<Stream>> {
+        future::pending().boxed()
+    }
+
+    fn is_resolving(&self, _: &str) -> bool {
+        true
+    }
+}
+
+#[tokio::test]
+async fn call_waits_for_dns_until_its_deadline_and_names_the_cause() {
+    let time = FakeClock::new(0);
+    let options = ClientOptions {
+        network: Arc::new(SilentDns),
+        ..ClientOptions::new(Clock::fake(Arc::clone(&time)), SystemSpawner::current())
+    };
+    let client = Client::new(&["replica:1".to_owned()], options).unwrap();
+    let options = CallOptions::within(20 * SECOND);
+    let advance = async {
+        for _ in 0..21 {
+            tokio::task::yield_now().await;
+            time.advance(SECOND).await;
+        }
+    };
+    let call = client.call::<Heartbeat>(HeartbeatRequest::default(), &options);
+    let (answer, ()) = tokio::join!(call, advance);
+    let Err(CallError::Unreachable { waited, last, .. }) = answer else { panic!("{answer:?}") };
+    assert!(waited >= 20 * SECOND, "{waited:?}");
+    assert!(last.contains("DNS has not answered"), "{last}");
 }

@@ -234,6 +234,9 @@ pub(super) enum TryError {
     /// The connection failed, so the replica did not receive the call.
     #[error("{0}")]
     Connect(Arc<str>),
+    /// The connection timed out during the lookup of the replica's name.
+    #[error("DNS has not answered; check the name servers in /etc/resolv.conf")]
+    Resolving,
     /// The replica refused the TLS handshake, because too many clients are connecting.
     #[error("the replica is overloaded and refused the connection; retry later")]
     Overloaded,

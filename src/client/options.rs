@@ -74,7 +74,7 @@ pub struct ClientOptions {
     /// previous connection never acknowledged one.
     pub keepalive: Duration,
     /// Fails a call before its deadline if no replica has accepted a connection for this long.
-    /// Defaults to 3 s. With `None`, only the deadline applies.
+    /// Waiting for DNS does not count. Defaults to 3 s. With `None`, only the deadline applies.
     pub unreachable_after: Option<Duration>,
 }
 

@@ -13,7 +13,7 @@ use tokio::{
     net::{TcpListener, TcpSocket, TcpStream, lookup_host},
 };
 
-use crate::resolver::resolve;
+use crate::resolver::{is_resolving, resolve};
 
 /// The listen backlog. It is large enough for a whole fleet reconnecting after a failover.
 const BACKLOG: u32 = 4_096;
@@ -25,6 +25,11 @@ pub trait Network: fmt::Debug + Send + Sync + 'static {
 
     /// Connects to `host` (a name or an address without brackets) at `port`.
     fn connect(&self, host: &str, port: u16) -> BoxFuture<'static, io::Result<Stream>>;
+
+    /// Returns whether connections to `host` are waiting for DNS.
+    fn is_resolving(&self, _host: &str) -> bool {
+        false
+    }
 }
 
 impl dyn Network {
@@ -222,6 +227,10 @@ impl Network for SystemNetwork {
     fn connect(&self, host: &str, port: u16) -> BoxFuture<'static, io::Result<Stream>> {
         let addresses = resolve(host.to_owned(), port);
         Box::pin(async move { TcpStream::connect(&*addresses.await?).await.map(Stream::tcp) })
+    }
+
+    fn is_resolving(&self, host: &str) -> bool {
+        is_resolving(host)
     }
 }
 

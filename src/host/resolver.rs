@@ -20,24 +20,37 @@ const PATIENCE: Duration = Duration::from_millis(200);
 const MAX_NAMES: usize = 1_024;
 
 type Addresses = Arc<[SocketAddr]>;
-type Lookup = watch::Receiver<Option<io::Result<Addresses>>>;
+type Answer = Result<Addresses, Arc<io::Error>>;
+type Lookup = watch::Receiver<Option<Answer>>;
 
-static NAMES: Mutex<BTreeMap<(String, u16), Name>> = Mutex::new(BTreeMap::new());
+static NAMES: Mutex<BTreeMap<String, Name>> = Mutex::new(BTreeMap::new());
 
 /// Returns the addresses of `host`, which is a name or an IP address.
-pub(crate) async fn resolve(host: String, port: u16) -> io::Result<Addresses> {
+pub(crate) async fn resolve(host: String, port: u16) -> io::Result<Vec<SocketAddr>> {
     if let Ok(address) = host.parse::<IpAddr>() {
-        return Ok(Arc::new([SocketAddr::new(address, port)]));
+        return Ok(vec![SocketAddr::new(address, port)]);
     }
-    let key = (host, port);
     let name = {
         let mut names = lock(&NAMES);
         if names.len() >= MAX_NAMES {
             names.clear();
         }
-        names.entry(key.clone()).or_default().clone()
+        names.entry(host.clone()).or_default().clone()
     };
-    name.resolve(move || Ok(key.to_socket_addrs()?.collect())).await
+    let mut addresses =
+        name.resolve(move || Ok((host, 0).to_socket_addrs()?.collect())).await?.to_vec();
+    for address in &mut addresses {
+        address.set_port(port);
+    }
+    Ok(addresses)
+}
+
+/// Returns whether the first lookup of `host` is running.
+pub(crate) fn is_resolving(host: &str) -> bool {
+    lock(&NAMES).get(host).is_some_and(|name| {
+        let state = lock(&name.0);
+        state.running.is_some() && state.previous.is_none()
+    })
 }
 
 #[derive(Clone, Default)]
@@ -46,7 +59,8 @@ struct Name(Arc<Mutex<State>>);
 #[derive(Default)]
 struct State {
     running: Option<Lookup>,
-    previous: Option<Addresses>,
+    /// The last addresses, or the last error if the name has never resolved.
+    previous: Option<Answer>,
 }
 
 impl Name {
@@ -56,12 +70,11 @@ impl Name {
     ) -> io::Result<Addresses> {
         let previous = lock(&self.0).previous.clone();
         let answer = answer_of(self.start(look_up));
-        match previous {
-            Some(previous) => {
-                Clock::system().timeout(PATIENCE, answer).await.unwrap_or(Ok(previous))
-            }
+        let answer = match previous {
+            Some(previous) => Clock::system().timeout(PATIENCE, answer).await.unwrap_or(previous),
             None => answer.await,
-        }
+        };
+        answer.map_err(|error| io::Error::new(error.kind(), error))
     }
 
     /// Starts a lookup, unless one is running. A lookup cannot be canceled, so retries would
@@ -74,11 +87,11 @@ impl Name {
         }
         let (name, (sender, lookup)) = (self.clone(), watch::channel(None));
         tokio::task::spawn_blocking(move || {
-            let answer = look_up();
+            let answer = look_up().map_err(Arc::new);
             let mut state = lock(&name.0);
             state.running = None;
-            if let Ok(addresses) = &answer {
-                state.previous = Some(Arc::clone(addresses));
+            if answer.is_ok() || !matches!(state.previous, Some(Ok(_))) {
+                state.previous = Some(answer.clone());
             }
             sender.send_replace(Some(answer));
         });
@@ -86,11 +99,12 @@ impl Name {
     }
 }
 
-async fn answer_of(mut lookup: Lookup) -> io::Result<Addresses> {
+async fn answer_of(mut lookup: Lookup) -> Answer {
     match lookup.wait_for(Option::is_some).await.as_deref() {
-        Ok(Some(Ok(addresses))) => Ok(Arc::clone(addresses)),
-        Ok(Some(Err(error))) => Err(io::Error::new(error.kind(), error.to_string())),
-        Ok(None) | Err(_) => Err(io::Error::other("the lookup of the host name was canceled")),
+        Ok(Some(answer)) => answer.clone(),
+        Ok(None) | Err(_) => {
+            Err(io::Error::other("the lookup of the host name was canceled").into())
+        }
     }
 }
 
@@ -117,22 +131,20 @@ mod tests {
     async fn late_answer_serves_callers_while_later_lookups_are_slow() {
         let name = Name::default();
         let mut sender = abandon_lookup(&name);
-        let outage = Err(io::Error::other("no name server responds"));
-        for (late, expected) in [(Ok(at(1)), 1), (outage, 1), (Ok(at(2)), 2)] {
+        let error = |text| Err(io::Error::other(text));
+        for (late, expected) in [
+            (error("no such name"), Err("no such name".to_owned())),
+            (Ok(at(1)), Ok(at(1))),
+            (error("no name server responds"), Ok(at(1))),
+            (Ok(at(2)), Ok(at(2))),
+        ] {
             let (running, is_ok) = (name.start(|| panic!("a second lookup")), late.is_ok());
             sender.send(late).unwrap();
             assert_eq!(answer_of(running).await.is_ok(), is_ok);
             sender = abandon_lookup(&name);
-            assert_eq!(name.resolve(|| panic!("a second lookup")).await.unwrap(), at(expected));
+            let served = name.resolve(|| panic!("a second lookup")).await;
+            assert_eq!(served.map_err(|error| error.to_string()), expected);
         }
         sender.send(Ok(at(2))).unwrap();
-    }
-
-    #[tokio::test]
-    async fn error_reaches_the_caller_and_is_not_remembered() {
-        let name = Name::default();
-        let error = name.resolve(|| Err(io::Error::other("no such name"))).await.unwrap_err();
-        assert_eq!(error.to_string(), "no such name");
-        assert_eq!(name.resolve(|| Ok(at(1))).await.unwrap(), at(1));
     }
 }

@@ -1,4 +1,4 @@
-"""Checks that replicas and agents find each other by name while the first name server does not respond. Requires root.
+"""Checks that replicas, agents and the CLI find the replicas by name while the first name server does not respond. Requires root.
 
     NAVARCH=target/debug/navarch target/peers/bin/python tests/peers/slow_dns.py
 """
@@ -23,7 +23,7 @@ PORTS = (15051, 15061, 15071)
 def check(programs: Programs) -> None:
     group = programs.folder / "group"
     hosts = ",".join(f"replica-{port}.test:{port}" for port in PORTS)
-    subprocess.run([PROGRAM, "init", group, "--hosts", hosts], check=True, stdout=subprocess.DEVNULL)
+    subprocess.run([PROGRAM, "init", group, "--hosts", hosts, "--data-dir", "data"], check=True, stdout=subprocess.DEVNULL)
 
     def command(variables: str, line: str) -> list[str]:
         return ["sh", "-c", 'set -a && . "$0" && exec "$@"', str(group / variables), PROGRAM, *line.split()]
@@ -32,7 +32,7 @@ def check(programs: Programs) -> None:
         return json.loads(subprocess.run(command("client.env", f"{line} -o json"), capture_output=True, check=False).stdout or "{}")
 
     replicas = {
-        name: programs.start(name, command(f"{name}/environment", f"server --config {group}/{name}/replica.yaml --data-dir {group}/{name}/data"))
+        name: programs.start(name, command(f"{name}/environment", f"server --config {group}/{name}/replica.yaml"))
         for name in ("r1", "r2", "r3")
     }
     leader = wait_for("a leader", lambda: query("status").get("leader"))
