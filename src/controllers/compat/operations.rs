@@ -1,10 +1,10 @@
 //! At feature level 2, the state machine checks no clearance, and verifies nodes without asking
 //! their scheduler.
 
-use navarch_fleet::{Cause, Feature, FleetState, Node, Operation, Step};
+use navarch_fleet::{Feature, FleetState, Node, Operation};
 use navarch_proto::fleet::Witness;
 
-use crate::scheduler::schedulers::{SchedulerAnswer, Schedulers};
+use crate::scheduler::view::SchedulerView;
 
 /// Returns the witness that replaces a clearance, because only an idle node is accepted.
 pub(crate) fn fixed_witness(fleet: &FleetState) -> Option<Witness> {
@@ -16,28 +16,16 @@ pub(crate) fn fixed_witness(fleet: &FleetState) -> Option<Witness> {
 /// enforces this itself.
 pub(crate) fn drain_wait(
     fleet: &FleetState,
-    schedulers: &Schedulers,
+    view: &SchedulerView,
     node: &Node,
     operation: &Operation,
-    now_ms: u64,
 ) -> Option<String> {
-    let is_replaced =
-        operation.cause == Cause::Operator && operation.has_done(Step::LaunchReplacement);
-    let is_affected = !fleet.supports(Feature::Serving)
-        && operation.step() == Some(Step::Drain)
-        && (operation.cause == Cause::Planned || is_replaced)
-        && fleet.is_serving(node);
-    if !is_affected {
+    if fleet.supports(Feature::Serving) || !fleet.is_serving(node) {
         return None;
     }
     let since = operation.done.last().map_or(operation.created_at, |step| step.at);
-    match schedulers.of_any(fleet, node.pool.as_ref(), now_ms) {
-        SchedulerAnswer::NoScheduler => return None,
-        SchedulerAnswer::Fresh(view) if view.at_ms >= since.as_ms() && view.is_recorded(fleet) => {}
-        SchedulerAnswer::Silent(error) => {
-            return Some(format!("it is unknown which nodes the scheduler can use ({error})"));
-        }
-        _ => return Some("waiting for the next poll of the workload scheduler".to_owned()),
+    if view.at_ms < since.as_ms() || !view.is_recorded(fleet) {
+        return Some("waiting for the next poll of the workload scheduler".to_owned());
     }
     let replacement = fleet.instance_of(node).and_then(|one| one.replaced_by.as_ref());
     if let Some(id) = replacement

@@ -204,12 +204,7 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
             _ => {}
         }
         let start = self.check(node, operation, step)?;
-        let now_ms = self.now.as_ms();
-        if let Some(wait) =
-            compat::operations::drain_wait(self.fleet, self.schedulers, node, operation, now_ms)
-        {
-            return Err(Wait::Brief(wait));
-        }
+        self.await_readiness(node, operation).map_err(Wait::Brief)?;
         if let Some(reason) = self.skip_reason(node, step, start.witness()) {
             self.steps.push(Kind::AdvanceOperation(advance(operation, Change::Skip, reason)));
             return Ok(());
@@ -239,6 +234,30 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         };
         (fleet.may_skip_reset(node) && is_free() && was_refused())
             .then_some("the node has no work, but a process keeps its GPUs open")
+    }
+
+    /// Delays a drain whose safety depends on which nodes the scheduler can use, until that is known.
+    fn await_readiness(&self, node: &Node, operation: &Operation) -> Result<(), String> {
+        let is_replaced =
+            operation.cause == Cause::Operator && operation.has_done(Step::LaunchReplacement);
+        if operation.step() != Some(Step::Drain)
+            || !(operation.cause == Cause::Planned || is_replaced)
+        {
+            return Ok(());
+        }
+        match self.schedulers.of_any(self.fleet, node.pool.as_ref(), self.now.as_ms()) {
+            SchedulerAnswer::NoScheduler => Ok(()),
+            SchedulerAnswer::NotYet => {
+                Err("waiting for the first poll of the workload scheduler".to_owned())
+            }
+            SchedulerAnswer::Silent(error) => {
+                Err(format!("it is unknown which nodes the scheduler can use ({error})"))
+            }
+            SchedulerAnswer::Fresh(view) => {
+                compat::operations::drain_wait(self.fleet, &view, node, operation)
+                    .map_or(Ok(()), Err)
+            }
+        }
     }
 
     /// Delays a GPU reset until the scheduler's daemons have closed the GPUs.
