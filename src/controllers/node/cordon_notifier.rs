@@ -1,7 +1,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use navarch_fleet::{EventKind, FleetState, PoolName};
+use navarch_fleet::{EventKind, FleetState, PoolName, SchedulingState};
 use navarch_host::Instant;
 use navarch_notify::{Notice, Notifier, NotifyError};
 use navarch_proto::api::FleetEvent;
@@ -108,7 +108,7 @@ impl CordonNotifier {
                 continue;
             }
             self.retries.forget(&node_id.to_owned());
-            match announcement(event, node_id) {
+            match announcement(fleet, event, node_id) {
                 Some(one) => self.waiting.insert(node_id.to_owned(), Arc::new(one)),
                 None => self.waiting.remove(node_id),
             };
@@ -194,11 +194,17 @@ fn supersedes_pending(kind: &str) -> bool {
 
 /// Returns the cordon or uncordon notification for an event, if any. `Drainer` sends drain
 /// notifications, and the workload system is not notified of a drain that it refused itself.
-fn announcement(event: &FleetEvent, node_id: &str) -> Option<Announcement> {
+fn announcement(fleet: &FleetState, event: &FleetEvent, node_id: &str) -> Option<Announcement> {
     let refused_by_it = event.actor == "controller:drainer";
     let kind = match event.kind.as_str() {
         kind if kind == EventKind::NodeCordoned.as_str() => AnnouncementKind::Cordon,
-        kind if kind == EventKind::NodeUncordoned.as_str() => AnnouncementKind::Uncordon,
+        kind if kind == EventKind::NodeUncordoned.as_str() => {
+            // Below feature level 2, a repair ends with this event even if an operator's cordon stays.
+            match fleet.node(node_id).map(|node| node.administrative) {
+                Some(SchedulingState::Cordoned) => AnnouncementKind::Cordon,
+                Some(_) | None => AnnouncementKind::Uncordon,
+            }
+        }
         kind if kind == EventKind::NodeDrainRefused.as_str() && !refused_by_it => {
             match after(event, "administrative") {
                 Some("cordoned") => AnnouncementKind::Cordon,
