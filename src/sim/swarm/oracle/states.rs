@@ -276,7 +276,9 @@ fn is_kept_idle(machine: &Machine, world: &World, fleet: &FleetState) -> Option<
 
 /// Detects a pool that does not raise its target although runnable jobs are waiting.
 fn ignores_queue(world: &World, fleet: &FleetState, pool: usize) -> Option<Finding> {
-    let busy = world.members(pool).filter(|machine| machine.job.is_some()).count();
+    // A job that keeps waiting beside nodes that its scheduler shows as idle "no longer counts"
+    // (docs/scaling.md).
+    let busy = world.members(pool).filter(|one| one.listed_job(world.now).is_some()).count();
     let is_ignored = follows_queue(world, fleet, pool)
         && world.pools[pool].queue > 0
         && target(fleet, pool) <= busy

@@ -2238,3 +2238,37 @@ events: [
   {at: 7229, target: 9, command: {kind: scheduler-cordon, lasts: 1200, work: driver-upgrade}},
   {at: 7589, target: 9, fault: {kind: stray-job, lasts: 4800, listed_after: null}},
   ]
+---
+seed: 6915522
+level: 3
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 8, spares: 1, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 2, nodes: 13, max_nodes: 13, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 1279, target: 35, fault: {kind: bad-launches, defect: never-joins, count: 3}},
+  {at: 1279, target: 35, fault: {kind: jobs, count: 3}},
+  {at: 5432, target: 38, fault: {kind: stray-job, lasts: 4800, listed_after: null}},
+  {at: 5596, target: 11, fault: {kind: jobs, count: 2}},
+  ]
+---
+seed: 6915582
+level: 3
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 0, nodes: 11, max_nodes: 13, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 16, zones: [2, 0], falls_back: false, single_zone: true}}
+events: [
+  {at: 2452, target: 0, fault: {kind: jobs, count: 2}},
+  {at: 3245, target: 5, fault: {kind: scheduler-outage, lasts: 660}},
+  {at: 3545, target: 5, command: {kind: rollout, action: upgrade, max_unavailable: 1, max_surge: null, deadline: null}},
+  {at: 3605, target: 5, fault: {kind: scheduler-outage, lasts: 1020}},
+  {at: 3953, target: 5, command: {kind: terminate, deadline: 300}},
+  ]
+---
+seed: 6915825
+level: 1
+duration: 14400
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 16, nodes: 31, max_nodes: 33, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 640, target: 0, fault: {kind: xid, code: 48, fixed_by: reset-gpu}},
+  {at: 1475, target: 0, command: {kind: terminate, deadline: 5400}},
+  {at: 6324, target: 0, command: {kind: raise-level}},
+  {at: 6324, target: 0, command: {kind: raise-level}},
+  ]
