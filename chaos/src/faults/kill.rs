@@ -65,11 +65,8 @@ impl Fault for Kill {
 
     async fn inject(&mut self, cluster: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
         self.victims = self.target.of(cluster).await?;
-        for &victim in &self.victims {
-            // The fault always counts as effective, because injecting it waits for the killed
-            // processes to exit.
-            cluster.group.kill(victim).await?;
-        }
+        // The fault always counts as effective, because this waits for the processes to exit.
+        cluster.group.kill_together(&self.victims).await?;
         Ok(InjectOutcome::Injected(cluster.names(&self.victims)))
     }
 

@@ -73,12 +73,7 @@ impl Fault for PowerLoss {
         if let Some(Err(why)) = self.victims.first().map(|&victim| cluster.controls(victim)) {
             return Ok(InjectOutcome::Skipped(why));
         }
-        for &victim in &self.victims {
-            cluster.group.pause(victim)?;
-        }
-        for &victim in &self.victims {
-            cluster.group.kill(victim).await?;
-        }
+        cluster.group.kill_together(&self.victims).await?;
         Ok(InjectOutcome::Injected(cluster.names(&self.victims)))
     }
 

@@ -43,7 +43,7 @@ pub const HUNTS: [BugHunt; 6] = [
     BugHunt {
         bug: Bug::SkipSync,
         run: BugHuntRun::KillsOfAll,
-        found_by: &["acknowledged-kept", "registers-linearizable"],
+        found_by: &["acknowledged-kept"],
         limit: Duration::from_secs(4 * 60),
         gap: None,
     },

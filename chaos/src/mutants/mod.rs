@@ -9,7 +9,7 @@
 //!
 //! | bug | effect | run | detected by |
 //! |---|---|---|---|
-//! | `skip-sync` | the log acknowledges entries before syncing them | `kills` of all replicas simultaneously | `acknowledged-kept`, `registers-linearizable` |
+//! | `skip-sync` | the log acknowledges entries before syncing them | `kills` of all replicas simultaneously, with one writer | `acknowledged-kept` |
 //! | `drop-fence` | a controller from an older session still acts | `sim`, 60 seeds | `one-session-acts`: not detected, a known gap |
 //! | `count-only-registered` | requested and booting instances are not counted | `sim`, up to 50 seeds | `ordered-within-target` |
 //! | `forget-request-table` | a retried call takes effect again | `kills` | `applied-once` |

@@ -233,6 +233,18 @@ impl Group {
         self.members[index].process.kill().await
     }
 
+    /// Kills several replicas. All are paused first, so that none writes while another exits.
+    ///
+    /// # Errors
+    /// Fails if a replica is not running.
+    pub async fn kill_together(&mut self, victims: &[usize]) -> Result<(), ChaosError> {
+        victims.iter().try_for_each(|&victim| self.pause(victim))?;
+        for &victim in victims {
+            self.kill(victim).await?;
+        }
+        Ok(())
+    }
+
     /// Stops replica `index` with SIGTERM.
     ///
     /// # Errors

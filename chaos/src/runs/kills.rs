@@ -187,9 +187,7 @@ async fn kill_and_restart(
     let victims = options.victims.of(leader, group.len());
     let majority_left = victims.len() <= (group.len() - 1) / 2;
     let killed = host.clock.now();
-    for &victim in &victims {
-        group.kill(victim).await?;
-    }
+    group.kill_together(&victims).await?;
     let mut gap = None;
     if majority_left {
         written_since(host, history, killed).await?;

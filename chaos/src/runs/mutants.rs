@@ -169,7 +169,11 @@ async fn check_invariants(
         BugHuntRun::KillsOfLeaders => {
             kills(host, group, of(Victims::Leader)).await?.checked.invariants
         }
-        BugHuntRun::KillsOfAll => kills(host, group, of(Victims::All)).await?.checked.invariants,
+        BugHuntRun::KillsOfAll => {
+            // With more writers, the next write often syncs an entry before its client is answered.
+            let options = KillsOptions { clients: 1, registers: 0, ..of(Victims::All) };
+            kills(host, group, options).await?.checked.invariants
+        }
         BugHuntRun::Clocks => {
             let options = ClocksOptions { nodes: 30, duration: Duration::from_secs(10) };
             clocks(host, group, options).await?.invariants
