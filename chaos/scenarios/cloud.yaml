@@ -13,5 +13,6 @@ steps:
   - {at: 92s, fault: cloud-spurious-404, for: 15s}
   - {at: 111s, fault: cloud-slow, for: 9s}
   - {at: 124s, fault: cloud-changed-parameters, for: 15s}
-  - {at: 143s, fault: cloud-no-capacity, for: 15s}
-  - {at: 162s, fault: cloud-cut-off, for: 9s}
+  - {at: 143s, fault: cloud-cut-off, for: 9s}
+  # This is last, because the pool then waits before its next launch.
+  - {at: 156s, fault: cloud-no-capacity, for: 15s}
