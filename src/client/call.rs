@@ -165,7 +165,7 @@ impl<'a> Call<'a> {
         match (result, used) {
             (_, None) if dialler.network.is_resolving(replica.address.host()) => {
                 self.unreachable_since = self.unreachable_since.map(|_| dialler.clock.now());
-                Err(TryError::Resolving)
+                Err(TryError::Dns("DNS has not answered".into()))
             }
             (Ok(result), _) => result,
             (Err(_), None) => Err(TryError::Connect("connection timed out".into())),
@@ -261,7 +261,7 @@ impl<'a> Call<'a> {
         // One replica's explanation is more useful than the fact that another is down.
         let is_explained =
             matches!(self.last, Some((other, TryError::Unavailable(_))) if other != index);
-        if !(is_explained && matches!(error, TryError::Connect(_) | TryError::Resolving)) {
+        if !(is_explained && matches!(error, TryError::Connect(_) | TryError::Dns(_))) {
             self.last = Some((index, error));
         }
         let waited = now.since(self.started);
@@ -309,7 +309,7 @@ impl<'a> Call<'a> {
             Some((
                 _,
                 TryError::Connect(_)
-                | TryError::Resolving
+                | TryError::Dns(_)
                 | TryError::Overloaded
                 | TryError::Untrusted(_)
                 | TryError::WrongScheme(_)

@@ -234,9 +234,9 @@ pub(super) enum TryError {
     /// The connection failed, so the replica did not receive the call.
     #[error("{0}")]
     Connect(Arc<str>),
-    /// The connection timed out during the lookup of the replica's name.
-    #[error("DNS has not answered; check the name servers in /etc/resolv.conf")]
-    Resolving,
+    /// The lookup of the replica's name has failed or not finished.
+    #[error("{0}; check the name, and the name servers in /etc/resolv.conf")]
+    Dns(Arc<str>),
     /// The replica refused the TLS handshake, because too many clients are connecting.
     #[error("the replica is overloaded and refused the connection; retry later")]
     Overloaded,
@@ -262,6 +262,9 @@ pub(super) enum TryError {
 
 impl From<io::Error> for TryError {
     fn from(error: io::Error) -> Self {
-        Self::Connect(error.to_string().into())
+        match error.kind() {
+            io::ErrorKind::NotFound => Self::Dns(error.to_string().into()),
+            _ => Self::Connect(error.to_string().into()),
+        }
     }
 }

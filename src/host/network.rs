@@ -23,7 +23,8 @@ pub trait Network: fmt::Debug + Send + Sync + 'static {
     /// Listens on `address`. With port 0, the network chooses the port.
     fn listen(&self, address: SocketAddr) -> BoxFuture<'static, io::Result<ServerSocket>>;
 
-    /// Connects to `host` (a name or an address without brackets) at `port`.
+    /// Connects to `host` (a name or an address without brackets) at `port`. The error for a name
+    /// that does not resolve is [`io::ErrorKind::NotFound`].
     fn connect(&self, host: &str, port: u16) -> BoxFuture<'static, io::Result<Stream>>;
 
     /// Returns whether connections to `host` are waiting for DNS.

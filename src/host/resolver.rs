@@ -74,7 +74,7 @@ impl Name {
             Some(previous) => Clock::system().timeout(PATIENCE, answer).await.unwrap_or(previous),
             None => answer.await,
         };
-        answer.map_err(|error| io::Error::new(error.kind(), error))
+        answer.map_err(|error| io::Error::new(io::ErrorKind::NotFound, error))
     }
 
     /// Starts a lookup, unless one is running. A lookup cannot be canceled, so retries would
