@@ -46,6 +46,28 @@ async fn repeated_repair_of_two_nodes_leaves_the_second_waiting_in_its_rollout()
     assert!(code == 1 && text.contains("already part of rollout ro-1"), "{code}: {text}");
 }
 
+#[tokio::test]
+async fn cordon_and_drain_warn_of_a_reset_that_has_started() {
+    let turn = Turn::take().await;
+    let group = Group::start(&turn.host, group()).await.unwrap();
+    let (agent, options) = (group.client().unwrap(), CallOptions::within(LIMIT));
+    for node_id in ["a", "b", "c"].map(str::to_owned) {
+        agent.call::<RegisterNode>(registration(node_id), &options).await.unwrap();
+    }
+    let warning = "has started on node a";
+    let repair = "node repair a --action reset-gpu";
+    for (line, expected) in [(repair, "op-"), ("cordon a", warning), ("drain a b --yes", warning)] {
+        until(&turn.host, expected, LIMIT, || async {
+            let (_, text) = run(group.address(0), line);
+            text.contains(expected).then_some(()).ok_or(text)
+        })
+        .await
+        .unwrap();
+    }
+    let (code, text) = run(group.address(0), "cordon b c");
+    assert!(code == 0 && !text.contains("has started"), "{code}: {text}");
+}
+
 fn registration(node_id: String) -> api::RegisterNodeRequest {
     let labels = [(navarch_fleet::REPAIR_LABEL.to_owned(), "reset-gpu".to_owned())].into();
     let metadata = Some(api::NodeMetadata { labels, ..Default::default() });

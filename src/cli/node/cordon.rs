@@ -7,7 +7,10 @@ use super::{
     issue::{CommandRequest, run_all},
     selection::NodeSelection,
 };
-use crate::{choices::CommandTypeChoice, duration, failure::Failure, invocation::Invocation};
+use crate::{
+    choices::CommandTypeChoice, duration, failure::Failure, invocation::Invocation,
+    operation::maintenance,
+};
 
 /// `navarch cordon ID...`
 #[derive(Clone, Debug, Args)]
@@ -25,6 +28,7 @@ pub(crate) struct CordonArguments {
 impl CordonArguments {
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
         let nodes = self.nodes.resolve(invocation, |_| true).await?;
+        maintenance::warn_of_started_steps(&nodes, invocation).await;
         let lasts = self.lasts.map(|lasts| format_millis(duration::millis(lasts)));
         let requests = nodes.into_iter().map(|node| {
             let mut request =

@@ -2,7 +2,6 @@ use std::collections::BTreeMap;
 
 use clap::Args;
 use navarch_client::rpc::ClearRuleVerdicts;
-use navarch_fleet::Step;
 use navarch_proto::api;
 
 use super::{
@@ -14,6 +13,7 @@ use crate::{
     choices::{CommandTypeChoice, short},
     failure::Failure,
     invocation::Invocation,
+    operation::maintenance::is_acting,
     output::{Format, message, message_value, one_line_of},
 };
 
@@ -160,9 +160,8 @@ fn consequences(before: &api::NodeInfo, after: &api::NodeInfo) -> String {
 
 fn canceled(operation: &api::OperationInfo) -> String {
     let step = &operation.step;
-    let is_running = operation.steps.iter().any(|one| one.state == "running");
     let effect = match operation.cause.as_str() {
-        _ if is_running && Step::named(step).is_some_and(Step::ends_work) => {
+        _ if is_acting(operation) => {
             &format!(", but its {step} step has started, and can still end jobs on the node")
         }
         "preflight" => ", so the node skips its preflight check",

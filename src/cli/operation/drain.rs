@@ -68,6 +68,7 @@ impl DrainArguments {
         self.confirmation
             .ask(&format!("drains {} nodes at once, {jobs}", nodes.len()), &nodes)
             .await?;
+        maintenance::warn_of_started_steps(&nodes, invocation).await;
         let with_text = |node: &String| {
             let request = drain_request(node, self.deadline, self.reason.clone());
             (request, format!("node {node} is draining"))

@@ -1,7 +1,12 @@
 //! Output about nodes in maintenance.
 
-use navarch_fleet::LIFECYCLE_LEVEL;
-use navarch_proto::api::{GetFleetStatusResponse, MaintenanceInfo};
+use std::{collections::BTreeSet, time::Duration};
+
+use navarch_client::rpc::ListOperations;
+use navarch_fleet::{LIFECYCLE_LEVEL, Step};
+use navarch_proto::api::{
+    GetFleetStatusResponse, ListOperationsRequest, MaintenanceInfo, OperationInfo,
+};
 
 use crate::{
     cost::rows::dollars,
@@ -9,6 +14,36 @@ use crate::{
     invocation::Invocation,
     output::{Cell, CellStyle, Format, age, message},
 };
+
+/// The longest time by which a warning may delay a cordon or drain.
+const WARNING_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Returns whether the operation is in a step that changes the machine.
+pub(crate) fn is_acting(operation: &OperationInfo) -> bool {
+    operation.steps.iter().any(|one| one.state == "running")
+        && Step::named(&operation.step).is_some_and(Step::ends_work)
+}
+
+/// Warns of the steps that maintenance may be too late to stop. Call this before the cordon or
+/// drain, which cancels their operations.
+pub(crate) async fn warn_of_started_steps(nodes: &[String], invocation: &Invocation) {
+    let Ok(client) = invocation.client() else { return };
+    let node_id = if let [only] = nodes { only.clone() } else { String::new() };
+    let mut options = invocation.call_options();
+    options.timeout = options.timeout.min(WARNING_TIMEOUT);
+    let request = ListOperationsRequest { node_id, ..ListOperationsRequest::default() };
+    let Ok(answer) = client.call::<ListOperations>(request, &options).await else { return };
+    let nodes: BTreeSet<_> = nodes.iter().collect();
+    for one in answer.message.operations {
+        if nodes.contains(&one.node_id) && is_acting(&one) {
+            let OperationInfo { step, id, node_id, .. } = one;
+            message(&format!(
+                "warning: the {step} step of operation {id} has started on node {node_id}, and may \
+                 run to its end; check that it has ended before you work on the node or uncordon it"
+            ));
+        }
+    }
+}
 
 /// Prints to stderr that `count` cordoned or drained nodes are in maintenance (exempt from
 /// automatic repair), if the feature level supports that. Also warns if the scheduler will not be

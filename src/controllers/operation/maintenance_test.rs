@@ -91,7 +91,11 @@ async fn cordoning_a_node_cancels_its_pending_gpu_reset() {
     fleet.event(NODE, xid(119, "reset-gpu", "m-i1-gpu0")).await;
     fleet.finish_drain(NODE).await;
     assert!(fleet.command(NODE).is_some());
+    let before = fleet.world.fleet().last_event_index();
     fleet.cordon(NODE, 0);
+    let state = fleet.world.fleet();
+    let cordon = state.events_since(before, usize::MAX).find(|one| one.kind == "node-cordoned");
+    assert_eq!(cordon.unwrap().reason, "driver upgrade");
     fleet.run(HOUR).await;
     assert_untouched(&fleet);
 }

@@ -101,7 +101,7 @@ pub enum Feature {
     /// An operator can pause the whole fleet.
     FleetPause,
     /// The owner of a cordon, whether a program has started and the name of a preflight check are
-    /// fields, and are not read from messages.
+    /// fields, and are not read from messages. The event of a cordon has the cordon's own reason.
     TypedReasons,
 }
 

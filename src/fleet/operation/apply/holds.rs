@@ -10,6 +10,7 @@ use super::{
     operations, results, stale_drains,
 };
 use crate::{
+    compat::feature::Feature,
     event::{Context, EventKind},
     health::condition::{Condition, ConditionClass, ConditionSource},
     node::{
@@ -116,9 +117,12 @@ fn place(
         && node.operation().is_some_and(|one| one.drain.is_some() && one.cause <= Cause::Operator);
     let reopens = hold.drain.is_some() && stale_drains::request(state, context, node, &hold.reason);
     let hold = OperatorHold { cordons: hold.cordons || reopens, ..hold };
+    // Without a reason, the event has that of an operation which the maintenance cancels.
+    let reason =
+        if state.supports(Feature::TypedReasons) { hold.reason.to_string() } else { String::new() };
     edit(state, node.id.as_str(), |lifecycle| lifecycle.hold = Some(hold));
     let kind = (!keeps_draining && !reopens).then_some(kind);
-    settle_from(state, context, node, Note { kind, reason: String::new() });
+    settle_from(state, context, node, Note { kind, reason });
 }
 
 /// Returns a node to service: removes the operator's cordon or drain and, unless `keep_verdict` is
