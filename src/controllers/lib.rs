@@ -112,7 +112,7 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
     });
     let announcer =
         node::cordon_notifier::CordonNotifier::new(Arc::clone(notifiers), busy_keys.clone());
-    let dropped_notices = announcer.dropped.clone();
+    let undelivered_notices = announcer.undelivered.clone();
     let mut all: Vec<Box<dyn Controller>> = vec![
         Box::new(
             scheduler_nodes::SchedulerNodes::new(Arc::clone(notifiers), schedulers.clone())
@@ -206,7 +206,7 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
         Box::new(
             alert::alerts::Alerts::default()
                 .with_source(Box::new(scheduler::problems::SchedulerProblems(schedulers.clone())))
-                .with_source(Box::new(dropped_notices))
+                .with_source(Box::new(undelivered_notices))
                 .with_source(Box::<navarch_health::HealthEvaluator>::default())
                 .with_source(Box::new(operation::waits::Waits(schedulers.clone())))
                 .with_source(Box::new(scheduler::neighbors::CompetingRepairs(schedulers.clone())))

@@ -17,7 +17,7 @@ use crate::{
     testing::{
         fixture::{Fixture, HOUR, NODE, xid},
         scheduler::ScriptedScheduler,
-        workloads::refused,
+        workloads::{failed, refused},
     },
 };
 
@@ -180,13 +180,36 @@ async fn node_that_its_scheduler_cannot_use_is_not_ready_and_a_problem() {
     assert_eq!(fleet.listed_kinds(), [("node-not-ready", 1)]);
 }
 
+fn start_announcer(fleet: &mut Fixture) {
+    let announcer = CordonNotifier::new(Arc::clone(&fleet.world.notifiers), BusyKeys::default());
+    let alerts = Alerts::default().with_source(Box::new(announcer.undelivered.clone()));
+    fleet.controllers = vec![Box::new(announcer), Box::new(alerts)];
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn cordon_that_a_webhook_misses_is_a_problem_until_any_leader_delivers_it() {
+    for changes_leader in [false, true] {
+        let mut fleet = Fixture::new().await;
+        fleet.use_webhook();
+        start_announcer(&mut fleet);
+        fleet.world.workloads.answer((0..12).map(|_| failed()));
+        fleet.cordon(NODE, 0);
+        fleet.tick_for(200).await;
+        assert_eq!(fleet.alerts(), ["not-delivered/1/cordon"]);
+        if changes_leader {
+            fleet.world.new_session();
+            start_announcer(&mut fleet);
+        }
+        fleet.tick_for(600).await;
+        assert_eq!((fleet.world.workloads.take_calls().len(), fleet.listed()), (13, vec![]));
+    }
+}
+
 #[tokio::test(flavor = "current_thread")]
 async fn cordon_that_a_webhook_refuses_is_a_problem_until_the_node_is_uncordoned() {
     let mut fleet = Fixture::new().await;
     fleet.use_webhook();
-    let announcer = CordonNotifier::new(Arc::clone(&fleet.world.notifiers), BusyKeys::default());
-    let alerts = Alerts::default().with_source(Box::new(announcer.dropped.clone()));
-    fleet.controllers = vec![Box::new(announcer), Box::new(alerts)];
+    start_announcer(&mut fleet);
     fleet.world.workloads.answer([refused()]);
     fleet.cordon(NODE, 0);
     fleet.tick_for(10).await;

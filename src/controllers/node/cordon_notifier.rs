@@ -1,14 +1,19 @@
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use async_trait::async_trait;
-use navarch_fleet::{EventKind, FleetState, PoolName, SchedulingState};
+use navarch_fleet::{EventKind, FleetState, PoolName, ProblemKind, SchedulingState};
 use navarch_host::Instant;
 use navarch_notify::{Notice, Notifier, NotifyError};
 use navarch_proto::api::FleetEvent;
 use navarch_store::leader::{Controller, LeaderSession, Report};
 
-use super::dropped_notices::DroppedNotices;
+use super::undelivered_notices::UndeliveredNotices;
 use crate::{
+    alert::sources::last_known,
     keyed_calls::{BusyKeys, KeyedCalls},
     notify::{
         event_mapping::{after, node_of, time_ms},
@@ -21,18 +26,17 @@ use crate::{
 const NAME: &str = "announcer";
 /// Maximum number of concurrent calls to the workload system.
 const MAX_IN_FLIGHT: usize = 64;
-/// Maximum number of attempts per notification, which take about a minute in total.
+/// Number of failed attempts after which a notification is a problem. They take about a minute.
 const ATTEMPTS: u32 = 7;
 /// How many milliseconds before the start of its session a new leader looks for events that the
-/// previous leader may not have delivered. The value matches the retry period.
-const LOOK_BACK_MS: u64 = 60_000;
+/// previous leader may not have delivered. An older one is found by its problem.
+const LOOK_BACK_MS: u64 = 120_000;
 /// How long one run of the controller waits for the workload system to respond. The next run
 /// handles responses that arrive later.
 const PASS_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The controller that notifies the workload system of cordons and uncordons. Delivery is best
-/// effort: a notification is retried for a minute and then dropped, and nothing waits for it. Only
-/// the latest change per node is sent.
+/// The controller that notifies the workload system of cordons and uncordons. Only the latest
+/// change per node is sent. It is retried until it is accepted or refused, but nothing waits for it.
 pub(crate) struct CordonNotifier {
     notifiers: Arc<Notifiers>,
     /// The index of the last event read, or `None` before the controller's first run in this leader
@@ -42,7 +46,7 @@ pub(crate) struct CordonNotifier {
     waiting: BTreeMap<String, Arc<Announcement>>,
     calls: KeyedCalls<String, (Arc<Announcement>, Result<(), NotifyError>)>,
     retries: Retries<String>,
-    pub(crate) dropped: DroppedNotices,
+    pub(crate) undelivered: UndeliveredNotices,
 }
 
 /// A pending cordon or uncordon notification for one node.
@@ -78,7 +82,7 @@ impl CordonNotifier {
             waiting: BTreeMap::new(),
             calls: KeyedCalls::new(busy_keys),
             retries: Retries::new(),
-            dropped: DroppedNotices::default(),
+            undelivered: UndeliveredNotices::default(),
         }
     }
 
@@ -87,13 +91,15 @@ impl CordonNotifier {
         let newest = fleet.last_event_index();
         let since_ms = fleet.session().opened_at.as_ms().saturating_sub(LOOK_BACK_MS);
         let fresh = self.read_to.is_none();
+        let problems = last_known(fleet, ProblemKind::NotDelivered).take_while(|_| fresh);
+        let undelivered: BTreeSet<_> = problems.flat_map(|one| one.nodes).collect();
         for event in fleet.events_since(self.read_to.unwrap_or(0), usize::MAX) {
-            if fresh && time_ms(event) < since_ms {
-                continue;
-            }
             let Some(node_id) = node_of(event).filter(|_| supersedes_pending(&event.kind)) else {
                 continue;
             };
+            if fresh && time_ms(event) < since_ms && !undelivered.contains(node_id) {
+                continue;
+            }
             // The machine of a forgotten node can return, so its uncordon is still delivered.
             if event.kind == EventKind::NodeForgotten.as_str()
                 && self
@@ -103,16 +109,15 @@ impl CordonNotifier {
             {
                 continue;
             }
-            if Workloads::of(fleet, pool_of(fleet, node_id, &event.pool)) != Workloads::Notified {
-                self.waiting.remove(node_id);
-                continue;
-            }
             self.retries.forget(&node_id.to_owned());
             match announcement(fleet, event, node_id) {
                 Some(one) => self.waiting.insert(node_id.to_owned(), Arc::new(one)),
                 None => self.waiting.remove(node_id),
             };
         }
+        self.waiting.retain(|id, one| {
+            Workloads::of(fleet, pool_of(fleet, id, &one.pool)) == Workloads::Notified
+        });
         self.read_to = Some(newest);
     }
 
@@ -136,36 +141,35 @@ impl CordonNotifier {
 
     fn conclude(
         &mut self,
+        leader: &LeaderSession,
         announcement: &Announcement,
         result: Result<(), NotifyError>,
-        now: Instant,
         report: &mut Report,
     ) {
-        let node_id = &announcement.notice.node_id;
+        let (node_id, store) = (&announcement.notice.node_id, leader.store());
+        let is_temporary = matches!(result, Err(NotifyError::Failed(_)));
+        let error = result.err().map(|error| error.to_string());
         // A newer notification for the node may have been queued in the meantime, and must be kept.
         let event_index = announcement.event_index;
         let is_last = self.waiting.get(node_id).is_some_and(|one| one.event_index == event_index);
-        let error = match result {
-            Ok(()) => {
-                report.steps += 1;
-                None
-            }
-            Err(error) => Some(error),
-        };
-        let again = match &error {
-            Some(NotifyError::Failed(_)) if is_last => {
-                self.retries.failed(node_id.clone(), now) < ATTEMPTS
-            }
-            Some(NotifyError::Failed(_) | NotifyError::Refused(_)) | None => false,
-        };
-        if is_last && !again {
-            self.waiting.remove(node_id);
-            self.retries.forget(node_id);
-        }
-        if let Some(error) = error {
-            let next = if again { "will be retried" } else { "was dropped" };
+        if let Some(error) = &error {
+            let next = if is_last && is_temporary { "will be retried" } else { "was dropped" };
             let what = announcement.kind.name();
             report.fail(format!("the {what} notification for node {node_id} {next}: {error}"));
+        } else {
+            report.steps += 1;
+        }
+        if !is_last {
+            return;
+        }
+        if !is_temporary {
+            self.waiting.remove(node_id);
+            self.retries.forget(node_id);
+        } else if self.retries.failed(node_id.clone(), store.clock().now()) < ATTEMPTS {
+            return;
+        }
+        if let Some(node) = leader.view().fleet.node(node_id) {
+            self.undelivered.record(node, error.as_deref(), store.log_time());
         }
     }
 }
@@ -257,16 +261,7 @@ impl Controller for CordonNotifier {
         self.read(&fleet);
         self.begin(leader, &fleet, clock.now());
         while let Some((_, (announcement, result))) = self.calls.next(&clock, until).await {
-            let (id, error) =
-                (&announcement.notice.node_id, result.as_ref().err().map(ToString::to_string));
-            let was_waiting = self.waiting.contains_key(id);
-            self.conclude(&announcement, result, clock.now(), &mut report);
-            if let Some((node, error)) = fleet.node(id).zip(error)
-                && was_waiting
-                && !self.waiting.contains_key(id)
-            {
-                self.dropped.record(node, &error, leader.store().log_time());
-            }
+            self.conclude(leader, &announcement, result, &mut report);
             self.begin(leader, &fleet, clock.now());
         }
         report

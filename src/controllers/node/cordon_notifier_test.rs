@@ -103,32 +103,20 @@ async fn canceling_a_drain_notifies_the_workload_scheduler_whether_the_node_stay
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn failed_cordon_notification_is_retried_for_a_minute() {
+async fn failed_cordon_notification_is_retried_until_it_is_accepted() {
     let world = world();
     let mut announcer = announcer(&world);
     world.workloads.answer((0..20).map(|_| failed()));
     cordon(&world, "m-i1", "");
-    let mut tries = 0;
-    let mut last = String::new();
-    for _ in 0..200 {
-        let report = world.reconcile(&mut announcer);
-        let calls = world.workloads.take_calls().len();
-        tries += calls;
-        if calls > 0 {
-            last = report.last_error;
-        }
-        world.advance(1).await;
+    assert_eq!(
+        world.reconcile(&mut announcer).last_error,
+        "the cordon notification for node m-i1 will be retried: 503 Service Unavailable: later"
+    );
+    for _ in 0..30 {
+        world.advance(80).await;
+        world.reconcile(&mut announcer);
     }
-    assert_eq!(tries, ATTEMPTS as usize);
-    assert_eq!(
-        last,
-        "the cordon notification for node m-i1 was dropped: 503 Service Unavailable: later"
-    );
-    assert_eq!(
-        world.node("m-i1").administrative.to_string(),
-        "cordoned",
-        "the cordon must remain in effect"
-    );
+    assert_eq!(world.workloads.take_calls().len(), 21);
 }
 
 #[tokio::test(flavor = "current_thread")]
@@ -146,10 +134,10 @@ async fn cordon_notification_that_the_workload_scheduler_refuses_is_not_retried(
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn new_leader_resends_cordon_notifications_only_from_the_last_minute() {
+async fn new_leader_resends_cordon_notifications_only_from_the_last_two_minutes() {
     let mut world = world();
     cordon(&world, "m-i1", "long ago");
-    world.advance(61).await;
+    world.advance(121).await;
     cordon(&world, "m-i2", "just now");
     world.new_session();
     world.reconcile(&mut announcer(&world));

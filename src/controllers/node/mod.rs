@@ -8,5 +8,5 @@
 
 pub(crate) mod cordon_notifier;
 pub(crate) mod digest;
-pub(crate) mod dropped_notices;
 pub(crate) mod lost_nodes;
+pub(crate) mod undelivered_notices;
