@@ -7,9 +7,8 @@
 //! | `hashes.txt` | the state hash after every 100th entry |
 //! | `events.txt` | all event kinds |
 //!
-//! Entries come from the property tests' generator, with a fixed seed, half at
-//! level 1 and half at level 2. Only a sample of rejected entries is kept. Each kind of proposal is
-//! accepted at least once.
+//! Entries come from the property tests' generator, with a fixed seed, and most are at the highest
+//! level. Only a sample of rejected entries is kept. Each kind of proposal is accepted at least once.
 
 #![allow(
     clippy::unwrap_used,
@@ -25,15 +24,22 @@ mod harness;
 
 use std::{collections::BTreeMap, env, fs, path::PathBuf};
 
-use navarch_fleet::{ACTIVE_CHECKS_LABEL, Applied, EventKind, INSTANCE_LABEL, PROGRAMS_LABEL};
+use navarch_fleet::{
+    ACTIVE_CHECKS_LABEL, Applied, EVIDENCE_LABEL, EventKind, HIGHEST_LEVEL, INSTANCE_LABEL,
+    LogTime, PROGRAMS_LABEL,
+};
 use navarch_proto::{
     DESCRIPTORS,
-    api::{ActiveCheck, CheckRun, HealthStatus, RegisterNodeRequest, SweepTrigger},
+    api::{
+        ActiveCheck, CheckRun, Evidence, HealthStatus, RegisterNodeRequest, ReportEvidenceRequest,
+        SweepTrigger,
+    },
     fleet::{
-        ActivateSpare, AdvanceSweep, ApplyFleetSpec, Envelope, FailInstance, FailureKind,
-        FleetSpec, ForgiveGpu, PoolProvider, PoolSpec, RecordBoot, RecordJobResults,
-        RecordLocations, RecordTermination, RefreshNodes, RemovePool, RemoveProvider,
-        RequestInstance, ReserveSpare, RetryOperation, ScalePool, SetLevel, StandDown, StartSweep,
+        ActivateSpare, AdvanceSweep, AnnotateIncident, ApplyFleetSpec, Envelope, ExternalPool,
+        FailInstance, FailureKind, FleetSpec, ForgiveGpu, NodeSelection, Observation, PoolProvider,
+        PoolSpec, RecordBoot, RecordJobResults, RecordLocations, RecordMembers, RecordTermination,
+        RecordVerdict, RefreshNodes, RemovePool, RemoveProvider, RequestInstance, ReserveSpare,
+        RetryOperation, ScalePool, SelectionGaps, SetLevel, StandDown, StartSweep,
         TerminateInstance, outcome::Result as OutcomeResult, proposal::Kind, record_job_results,
         record_locations, refresh_nodes,
     },
@@ -55,6 +61,8 @@ use crate::{
 
 /// The number of entries to record.
 const ENTRIES: usize = 16_000;
+/// The number of entries at each earlier feature level, which earlier releases have recorded too.
+const ENTRIES_PER_EARLIER_LEVEL: u64 = 2_000;
 /// The interval between recorded state hashes, in entries.
 const HASH_INTERVAL: u64 = 100;
 /// One in this many rejected entries is kept.
@@ -68,10 +76,13 @@ fn main() {
     while log.fleet.index < ENTRIES as u64 - 1 {
         let state = &log.fleet.state;
         // Adopt mode would reject the sweep.
-        if log.fleet.index >= ENTRIES as u64 / 2 && state.level() == 1 && state.adoption().is_none()
+        if log.fleet.index >= ENTRIES_PER_EARLIER_LEVEL * u64::from(state.level())
+            && state.adoption().is_none()
         {
-            for kind in level_two(state.spec().unwrap()) {
-                log.accept(kind);
+            match state.level() {
+                1 => level_two(state.spec().unwrap()).into_iter().for_each(|kind| log.accept(kind)),
+                2 => log.enter_level_three(),
+                level => assert_eq!(level, HIGHEST_LEVEL, "add the proposals of the next level"),
             }
         }
         if let Some(retry) = log.first_retry() {
@@ -131,6 +142,41 @@ impl Log {
         (newest.saturating_sub(20)..=newest)
             .map(|operation_id| Kind::RetryOperation(RetryOperation { operation_id }))
             .find(|retry| is_accepted(&self.fleet.clone().apply(retry.clone())))
+    }
+
+    /// Raises the level to 3, and appends the kinds that the generator lacks.
+    fn enter_level_three(&mut self) {
+        let (pool, id) = (|| "racks".to_owned(), "rack-0");
+        self.accept(Kind::SetLevel(SetLevel { level: 3 }));
+        let external = Some(ExternalPool { partition: "gpu".to_owned(), ..Default::default() });
+        let racks = PoolSpec { name: pool(), external, ..Default::default() };
+        self.accept(add_pool(self.fleet.state.spec().unwrap(), racks));
+        let request = node_request(id, &[(EVIDENCE_LABEL, "local")]);
+        self.accept(register(RegisterNodeRequest { gpus: Vec::new(), ..request }, ""));
+        self.accept(Kind::RecordMembers(RecordMembers {
+            spec_revision: self.fleet.state.spec_revision(),
+            nodes: vec![NodeSelection { node_id: id.to_owned(), pools: vec![pool()] }],
+            pools: [(pool(), SelectionGaps::default())].into(),
+        }));
+        let (rule, status) = ("nvml".to_owned(), HealthStatus::Unhealthy);
+        self.accept(Kind::RecordVerdict(RecordVerdict {
+            observations: vec![Observation { rule, status: status.into(), ..Default::default() }],
+            node_incarnation: self.fleet.state.node(id).unwrap().incarnation,
+            policy_revision: self.fleet.state.policy_revision(),
+            ..verdict(id, status, HealthStatus::Healthy)
+        }));
+        let (state, now) = (&self.fleet.state, LogTime::from_ms(self.fleet.now_ms));
+        self.accept(Kind::RecordEvidence(ReportEvidenceRequest {
+            node_id: id.to_owned(),
+            request: state.wanted_evidence(state.node(id).unwrap(), now),
+            evidence: Some(Evidence {
+                summary: "no GPU responds".to_owned(),
+                ..Default::default()
+            }),
+        }));
+        let incident_id = self.fleet.state.open_incident_id(id).unwrap().0;
+        let (ticket, note) = (Some("RMA-1".to_owned()), "sent to the vendor".to_owned());
+        self.accept(Kind::AnnotateIncident(AnnotateIncident { incident_id, ticket, note }));
     }
 
     /// Appends an entry that must be accepted.
@@ -242,16 +288,20 @@ fn spares() -> Vec<Kind> {
     kinds
 }
 
+fn add_pool(current: &FleetSpec, pool: PoolSpec) -> Kind {
+    let mut spec = current.clone();
+    spec.pools.retain(|pool| !pool.retiring);
+    spec.providers.retain(|provider| !provider.retiring);
+    spec.pools.push(pool);
+    Kind::ApplyFleetSpec(ApplyFleetSpec { spec: Some(spec), force: true, ..Default::default() })
+}
+
 /// Returns proposals that raise the level to 2, followed by the kinds that the generator lacks.
 fn level_two(current: &FleetSpec) -> Vec<Kind> {
     let (pool, ring) = (|| "checked".to_owned(), || "ring".to_owned());
     let check = ActiveCheck { name: ring(), diagnostic: ring(), nodes: 2, ..Default::default() };
-    let mut with_check = current.clone();
-    with_check.pools.retain(|pool| !pool.retiring);
-    with_check.providers.retain(|provider| !provider.retiring);
-    with_check.pools.push(PoolSpec { active_checks: vec![check], ..pool_spec("checked", 0, 2) });
-    let apply = ApplyFleetSpec { spec: Some(with_check), force: true, ..Default::default() };
-    let mut kinds = vec![Kind::SetLevel(SetLevel { level: 2 }), Kind::ApplyFleetSpec(apply)];
+    let checked = PoolSpec { active_checks: vec![check], ..pool_spec("checked", 0, 2) };
+    let mut kinds = vec![Kind::SetLevel(SetLevel { level: 2 }), add_pool(current, checked)];
     let node_id = || "checked-0".to_owned();
     let node_ids = vec![node_id(), "checked-1".to_owned()];
     let labels = [("pool", "checked"), (PROGRAMS_LABEL, "ring"), (ACTIVE_CHECKS_LABEL, "true")];
@@ -296,6 +346,6 @@ fn kinds() -> impl Iterator<Item = String> {
     let files = FileDescriptorSet::decode(DESCRIPTORS).unwrap().file;
     let mut messages = files.into_iter().flat_map(|file| file.message_type);
     let proposal = messages.find(|message| message.name() == "Proposal").unwrap();
-    let types = proposal.field.into_iter().map(|field| field.type_name.unwrap_or_default());
-    types.map(|name| name.rsplit('.').next().unwrap_or_default().to_owned())
+    let capitalize = |word: &str| word[..1].to_uppercase() + &word[1..];
+    proposal.field.into_iter().map(move |field| field.name().split('_').map(capitalize).collect())
 }
