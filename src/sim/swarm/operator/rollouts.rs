@@ -1,6 +1,6 @@
 //! The operator's commands for rollouts.
 
-use navarch_fleet::RolloutState;
+use navarch_fleet::{MemberState, RolloutState};
 use navarch_proto::{
     api::{CancelRolloutRequest, PauseRolloutRequest, ResumeRolloutRequest, StartRolloutRequest},
     fleet::change_rollout::Change,
@@ -57,6 +57,7 @@ impl Context<'_> {
             machines: self.world.machines.len(),
             stopped_at: None,
             resumed_at: 0,
+            retries: Vec::new(),
         })
     }
 
@@ -91,6 +92,15 @@ impl Context<'_> {
         let (is_resumed, now) = (self.change_rollout(pool, Change::Resume), self.world.now);
         if let Some(rollout) = self.world.pools[pool].rollout.as_mut().filter(|_| is_resumed) {
             (rollout.stopped_at, rollout.resumed_at) = (None, now);
+            let fleet = self.plane.fleet();
+            let Some(record) = fleet.rollout(rollout.id) else { return };
+            let retries = self.world.machines.iter().filter(|one| {
+                record.member(&one.id).is_some_and(|member| member.state == MemberState::Pending)
+                    && fleet
+                        .node(&one.id)
+                        .is_some_and(|node| fleet.is_held_by_rollout(node, record))
+            });
+            rollout.retries = retries.map(|one| one.number).collect();
         }
     }
 
@@ -105,6 +115,14 @@ impl Context<'_> {
                 rollout.stopped_at = Some(now);
                 self.plans.push((after(now, REPAIR_TIME) + 5 * MINUTE, Plan::ResumeRollout(pool)));
             }
+            // "A retry ends that maintenance" (docs/maintenance.md).
+            rollout.retries.retain(|number| {
+                let machine = &mut self.world.machines[*number];
+                let waits =
+                    fleet.node(&machine.id).is_some_and(|one| one.operator_hold().is_some());
+                machine.hold = machine.hold.filter(|hold| waits || hold.is_in_scheduler);
+                waits
+            });
             let machines = self.world.live().filter(|one| one.pool == pool && one.hold.is_none());
             let held = machines.filter(|one| {
                 let node = fleet.node(&one.id).filter(|_| one.request.is_none());

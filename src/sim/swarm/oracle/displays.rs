@@ -89,7 +89,10 @@ impl Oracle {
         if state.is_out_of_service() {
             findings.extend(displays.neglect(node, machine, world));
         }
-        if has_reported_fault(machine) && fleet.open_incident_id(id).is_none() {
+        // "Once a machine's termination is decided, a fault opens an incident only while a job
+        // delays that termination" (docs/incidents.md).
+        let is_written_off = fleet.has_left(&node.id) && !node.delays_termination();
+        if has_reported_fault(machine) && !is_written_off && fleet.open_incident_id(id).is_none() {
             let message = format!("{id} has had a fault without an open incident");
             findings.push((Invariant::FaultsHaveIncidents, message));
         }
@@ -109,10 +112,11 @@ impl Oracle {
         let accepts_work = world.accepts_work(machine, fleet);
         let has_job = || machine.job.is_some_and(|job| self.is_witnessed(machine, job, world));
         // A node whose agent already waits to repair it "stays drained when the level rises"
-        // (docs/upgrade.md).
-        let is_carried_over = || {
-            waiting_command(machine, fleet)
-                .is_some_and(|command| command.issued_at.as_ms() <= self.old_level_at)
+        // (docs/upgrade.md), and "if a process starts while its agent prepares a reset or a reboot"
+        // (docs/limits.md).
+        let stays_drained = || {
+            let changed_at = self.old_level_at.max(machine.job.map_or(0, |job| job.since));
+            waiting_command(machine, fleet).is_some_and(|one| one.issued_at.as_ms() <= changed_at)
         };
         // Without a pool, "readiness counts only for a node that has been ready before"
         // (docs/workload-system.md).
@@ -121,7 +125,7 @@ impl Oracle {
             NodeState::Terminated if machine.terminated_at.is_none() => "exists",
             NodeState::Lost | NodeState::Silent if is_alive => "sends heartbeats",
             NodeState::Unhealthy if is_flawless(machine) => "never had a fault",
-            NodeState::Drained if has_job() && !is_carried_over() => "runs a job",
+            NodeState::Drained if has_job() && !stays_drained() => "runs a job",
             _ if is_usable && !is_alive => "sends no heartbeats",
             _ if state != NodeState::Unhealthy && has_reported_fault(machine) => "has a fault",
             _ if machine.has_stale_record || !is_alive => return None,

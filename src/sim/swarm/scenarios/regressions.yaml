@@ -2272,3 +2272,25 @@ events: [
   {at: 6324, target: 0, command: {kind: raise-level}},
   {at: 6324, target: 0, command: {kind: raise-level}},
   ]
+---
+seed: 81313919
+level: 3
+duration: 14400
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 2, nodes: 3, max_nodes: 7, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 5, nodes: 5, max_nodes: 8, spares: 1, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
+events: [
+  {at: 718, target: 2, command: {kind: rollout, action: upgrade, max_unavailable: 1, max_surge: null, deadline: null}},
+  {at: 720, target: 0, fault: {kind: xid, code: 54, fixed_by: repair-host}},
+  {at: 1311, target: 2, command: {kind: pause-rollout, lasts: 300}},
+  ]
+---
+seed: 81313998
+level: 1
+duration: 14400
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 5, max_nodes: 7, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}]}
+events: [
+  {at: 788, target: 22, command: {kind: observe, lasts: 4800}},
+  {at: 1061, target: 35, fault: {kind: xid, code: 54, fixed_by: repair-host}},
+  {at: 2715, target: 11, command: {kind: terminate, deadline: 5400}},
+  {at: 2871, target: 0, command: {kind: raise-level}},
+  {at: 2871, target: 0, command: {kind: raise-level}},
+  ]

@@ -99,6 +99,8 @@ pub(crate) struct OrderedRollout {
     pub(crate) stopped_at: Option<u64>,
     /// The last time at which the operator resumed the rollout, or 0 if never.
     pub(crate) resumed_at: u64,
+    /// The failed machines that are still in maintenance, and that the operator has asked to retry.
+    pub(crate) retries: Vec<usize>,
 }
 
 /// An action that Navarch took on a machine, such as a reboot or a termination.
