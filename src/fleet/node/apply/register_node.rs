@@ -313,7 +313,8 @@ fn fill(
     node.last_request_id = Arc::from(registration.request_id.as_str());
 }
 
-/// Rejects the registration of a node whose machine is terminating, terminated or failed.
+/// Rejects the registration of a node whose machine is terminating, terminated or failed. While
+/// new work can still delay the termination, a restarted agent is accepted, because it is a witness.
 fn check_instance(
     id: &NodeId,
     instance: Option<&Instance>,
@@ -322,6 +323,7 @@ fn check_instance(
 ) -> Result<(), Refusal> {
     if let Some(instance) = instance
         && let Err(why) = instance.next(InstanceStep::Join)
+        && !(instance.may_have_machine() && known.is_some_and(Node::terminates_if_free))
     {
         let why = why.text(level);
         return Err(Refusal::precondition(format!(

@@ -41,6 +41,7 @@ struct Case<'a> {
     /// Whether Navarch gave a rollout as its reason.
     is_for_rollout: bool,
     ends_job_early: bool,
+    below_level_2_at: u64,
 }
 
 impl Oracle {
@@ -83,6 +84,7 @@ impl Oracle {
             is_for_rollout: self.in_turn.contains(&machine.number)
                 || super::rollouts::is_in_turn(machine, fleet),
             ends_job_early: machine.job.is_some_and(|job| !self.may_end(act, machine, job, world)),
+            below_level_2_at: self.below_level_2_at,
             is_needed_soon: (staying + 1..=others).contains(&wanted),
             is_surplus: others >= wanted
                 || self.surplus_at.get(&machine.pool).is_some_and(|at| world.now < at + LAG),
@@ -192,9 +194,14 @@ impl Case<'_> {
     /// Returns whether the cloud has announced that it will reclaim the machine within `lead`.
     /// That permits nothing in an external pool, whose owner handles it.
     fn is_leaving(&self, lead: u64) -> bool {
-        let is_final = |kind| kind != NoticeKind::Reboot || self.machine.has_old_agent;
+        // Below level 2, "a notice is stored without its kind" (docs/upgrade.md).
+        let is_final = |notice: &Notice| {
+            notice.kind != NoticeKind::Reboot
+                || self.machine.has_old_agent
+                || notice.reported_at.is_some_and(|at| at <= self.below_level_2_at)
+        };
         !self.machine.is_external()
-            && self.notices().any(|notice| is_final(notice.kind) && notice.at <= self.now + lead)
+            && self.notices().any(|notice| is_final(notice) && notice.at <= self.now + lead)
     }
 
     fn is_in_maintenance(&self) -> bool {

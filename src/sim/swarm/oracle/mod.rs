@@ -123,6 +123,8 @@ pub(crate) struct Oracle {
     impaired_at: u64,
     /// The last time at which the feature level was below 3.
     old_level_at: u64,
+    /// The last time at which the feature level was below 2.
+    below_level_2_at: u64,
     /// The start time of each current condition that is a violation if it lasts too long.
     since: BTreeMap<(Invariant, String), u64>,
     /// The machines that were draining for a rollout at the last check.
@@ -169,6 +171,9 @@ impl Oracle {
         let now = world.now;
         if fleet.level() < 3 {
             self.old_level_at = now;
+        }
+        if fleet.level() < 2 {
+            self.below_level_2_at = now;
         }
         if fleet.adoption().is_some()
             || world.scheduler_down_until.max(world.webhook_down_until) > now

@@ -2294,3 +2294,27 @@ events: [
   {at: 2871, target: 0, command: {kind: raise-level}},
   {at: 2871, target: 0, command: {kind: raise-level}},
   ]
+---
+seed: 0
+level: 3
+duration: 5715
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 0, scripted_jobs: true, pools: [{min_nodes: 0, nodes: 1, max_nodes: 2, spares: 0, auto_replace: true, repairs: [reboot], reserved: false, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}]}
+events: [
+  {at: 300, target: 0, command: {kind: scale, by: -1}},
+  {at: 315, target: 0, fault: {kind: dead-agent, lasts: 45}},
+  {at: 315, target: 0, fault: {kind: stray-job, listed_after: 0}},
+  ]
+---
+seed: 64837831
+level: 1
+duration: 14400
+setup: {workloads: absent, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 1, nodes: 7, max_nodes: 11, spares: 2, auto_replace: true, repairs: [repair-host], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 7, max_nodes: 9, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 640, target: 0, command: {kind: repair, action: reset-gpu}},
+  {at: 640, target: 0, command: {kind: open-breaker, lasts: 2700}},
+  {at: 678, target: 0, command: {kind: retry-operation}},
+  {at: 999, target: 14, fault: {kind: notice, notice: reboot, lead: 3600, withdrawn_after: null}},
+  {at: 1000, target: 0, command: {kind: terminate, deadline: 5400}},
+  {at: 1015, target: 0, command: {kind: raise-level}},
+  {at: 1015, target: 0, command: {kind: raise-level}},
+  ]
