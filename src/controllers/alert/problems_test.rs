@@ -206,6 +206,24 @@ async fn cordon_that_a_webhook_misses_is_a_problem_until_any_leader_delivers_it(
 }
 
 #[tokio::test(flavor = "current_thread")]
+async fn new_leader_keeps_the_problem_of_a_long_webhook_outage() {
+    let mut fleet = Fixture::new().await;
+    fleet.use_webhook();
+    start_announcer(&mut fleet);
+    fleet.world.workloads.answer((0..1_000).map(|_| failed()));
+    fleet.cordon(NODE, 0);
+    fleet.tick_for(4_000).await;
+    fleet.world.new_session();
+    start_announcer(&mut fleet);
+    // The new leader's own attempts become a problem only after about a minute.
+    for _ in 0..12 {
+        fleet.tick_for(10).await;
+        assert_eq!(fleet.listed_kinds(), [("not-delivered", 1)]);
+    }
+    assert_eq!(fleet.world.events("alert"), ["alert-firing"]);
+}
+
+#[tokio::test(flavor = "current_thread")]
 async fn cordon_that_a_webhook_refuses_is_a_problem_until_the_node_is_uncordoned() {
     let mut fleet = Fixture::new().await;
     fleet.use_webhook();

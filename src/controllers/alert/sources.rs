@@ -1,6 +1,6 @@
 //! The problems that only the leader can detect, because they are not in the replicated state.
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use navarch_fleet::{FleetState, LogTime, Node, NodeState, Problem, ProblemKind};
 use navarch_health::HealthEvaluator;
@@ -28,7 +28,10 @@ pub(crate) fn last_known(fleet: &FleetState, kind: ProblemKind) -> impl Iterator
     let keys = fleet.problem_records().map(|record| record.key.as_str());
     let keys = keys.chain(fleet.alerts().map(|alert| &*alert.key));
     let own = keys.filter(move |key| key.starts_with(kind.name()) && !Problem::is_combined(key));
-    own.filter_map(|key| fleet.last_known_problem(key)).filter(move |one| one.kind == kind)
+    let own: BTreeSet<_> = own.collect();
+    own.into_iter()
+        .filter_map(|key| fleet.last_known_problem(key))
+        .filter(move |one| one.kind == kind)
 }
 
 /// Detects overload, silent nodes and duplicate node IDs.

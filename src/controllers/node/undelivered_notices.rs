@@ -53,9 +53,10 @@ impl ProblemSource for UndeliveredNotices {
         };
         let mut own = lock(&self.0);
         own.retain(|_, one| is_recent(one.at) && one.problem.as_ref().is_none_or(is_current));
-        let earlier = last_known(fleet, ProblemKind::NotDelivered).filter(|one| {
-            !own.contains_key(&one.key) && is_current(one) && one.since.is_some_and(is_recent)
-        });
+        // A new leader repeats these notifications, so their problems last until its own attempts.
+        let is_new = is_recent(fleet.session().opened_at);
+        let earlier = last_known(fleet, ProblemKind::NotDelivered)
+            .filter(|one| is_new && !own.contains_key(&one.key) && is_current(one));
         own.values().filter_map(|one| one.problem.clone()).chain(earlier).collect()
     }
 }
