@@ -147,4 +147,11 @@ mod tests {
         }
         sender.send(Ok(at(2))).unwrap();
     }
+
+    #[tokio::test]
+    async fn error_of_the_first_lookup_reaches_the_caller() {
+        let name = Name::default();
+        let error = name.resolve(|| Err(io::Error::other("no such name"))).await.unwrap_err();
+        assert_eq!((error.kind(), &*error.to_string()), (io::ErrorKind::NotFound, "no such name"));
+    }
 }
