@@ -95,6 +95,8 @@ pub use cost::prices::{
 pub use cost::{model::SpendingKey, spending::dollars};
 pub use event::EventKind;
 pub use group::adoption::Adoption;
+#[doc(hidden)]
+pub use health::model::verdict_word;
 pub use health::{
     condition::{Condition, ConditionClass, ConditionSource, NEAR_MS},
     gpu_driver::{EARLIER_GPUS_LABEL, REPAIR_WAIT_LABEL},

@@ -1,8 +1,11 @@
-//! Converts fleet events into observer notifications.
+//! Reads the fields of fleet events, and converts failed instances into observer notifications.
 
 use navarch_fleet::{EventKind, FleetState};
-use navarch_notify::{HealthTransition, InstanceFailure};
-use navarch_proto::{api::FleetEvent, timestamp::to_unix_ms};
+use navarch_notify::InstanceFailure;
+use navarch_proto::{
+    api::{FieldChange, FleetEvent},
+    timestamp::to_unix_ms,
+};
 
 /// The `failure` value in events for an instance whose agent never registered.
 const STALE: &str = "stale";
@@ -17,32 +20,14 @@ pub(crate) fn time_ms(event: &FleetEvent) -> u64 {
     event.time.as_ref().map_or(0, to_unix_ms)
 }
 
-/// Returns the new value of `field`, or `None` if the event did not change it.
-pub(crate) fn after<'a>(event: &'a FleetEvent, field: &str) -> Option<&'a str> {
-    let change = event.changes.iter().find(|change| change.field == field)?;
-    Some(&change.after)
+/// Returns the event's change of `field`, if any.
+pub(super) fn change_of<'a>(event: &'a FleetEvent, field: &str) -> Option<&'a FieldChange> {
+    event.changes.iter().find(|change| change.field == field)
 }
 
-/// Returns the node health change that an event describes, if any. Health changes through a report
-/// or when an operator clears a verdict, but not when a node is lost.
-pub(crate) fn health_transition(
-    event: &FleetEvent,
-    fleet: &FleetState,
-) -> Option<HealthTransition> {
-    let node_id = node_of(event)?;
-    let health = event.changes.iter().find(|change| change.field == "health")?;
-    // An event includes the health rule only when the rule changed, so fall back to the node's
-    // rule.
-    let same_rule = || fleet.node(node_id).map_or("", |node| &node.health.rule);
-    Some(HealthTransition {
-        event_index: event.index,
-        node_id: node_id.to_owned(),
-        from: health.before.clone(),
-        to: health.after.clone(),
-        rule: after(event, "rule").unwrap_or_else(same_rule).to_owned(),
-        reason: event.reason.clone(),
-        at_ms: time_ms(event),
-    })
+/// Returns the new value of `field`, or `None` if the event did not change it.
+pub(crate) fn after<'a>(event: &'a FleetEvent, field: &str) -> Option<&'a str> {
+    Some(&change_of(event, field)?.after)
 }
 
 /// Returns the instance failure that an event describes, if any.
@@ -67,64 +52,4 @@ pub(crate) fn instance_failure(event: &FleetEvent, fleet: &FleetState) -> Option
 /// Returns whether the instance was launched but its agent never registered.
 pub(crate) fn is_stale(failure: &InstanceFailure) -> bool {
     failure.failure == STALE
-}
-
-#[cfg(test)]
-mod tests {
-    use navarch_proto::{
-        api::HealthStatus,
-        fleet::{DeclareLost, proposal::Kind},
-    };
-
-    use super::*;
-    use crate::testing::{TestFleet, pool};
-
-    #[tokio::test(flavor = "current_thread")]
-    async fn only_events_that_change_node_health_produce_health_transition_notifications() {
-        let world = TestFleet::new(vec![pool("a", 0, 5)]);
-        world.running("i1", "a");
-        world.report("m-i1", HealthStatus::Unhealthy, HealthStatus::Unknown);
-        // The node stays marked unhealthy until that is cleared, so a new report changes its health
-        // status but not the health rule that is recorded as the cause.
-        world.report("m-i1", HealthStatus::Healthy, HealthStatus::Unknown);
-        world.accept(Kind::DeclareLost(DeclareLost {
-            node_id: "m-i1".to_owned(),
-            node_revision: world.node("m-i1").revision.0,
-            ..DeclareLost::default()
-        }));
-        let fleet = world.fleet();
-        let transitions: Vec<HealthTransition> = fleet
-            .events_since(0, usize::MAX)
-            .filter_map(|event| health_transition(event, &fleet))
-            .collect();
-        let words: Vec<_> =
-            transitions.iter().map(|one| (one.from.as_str(), one.to.as_str(), one.at_ms)).collect();
-        let now_ms = world.now_ms();
-        let expected = [("unknown", "unhealthy", now_ms), ("unhealthy", "healthy", now_ms)];
-        assert_eq!(words, expected);
-        let failures = fleet.events_since(0, usize::MAX);
-        assert_eq!(failures.filter_map(|event| instance_failure(event, &fleet)).count(), 0);
-    }
-
-    #[tokio::test(flavor = "current_thread")]
-    async fn consecutive_health_notifications_caused_by_the_same_rule_each_name_that_rule() {
-        let world = TestFleet::new(vec![pool("a", 0, 5)]);
-        world.running("i1", "a");
-        let verdict = |verdict: HealthStatus| {
-            Kind::RecordVerdict(navarch_proto::fleet::RecordVerdict {
-                node_id: "m-i1".to_owned(),
-                verdict: verdict.into(),
-                rule: "thermal".to_owned(),
-                policy_revision: world.fleet().policy_revision(),
-                node_incarnation: world.node("m-i1").incarnation,
-                ..Default::default()
-            })
-        };
-        world.accept(verdict(HealthStatus::Degraded));
-        world.accept(verdict(HealthStatus::Unhealthy));
-        let fleet = world.fleet();
-        let all = fleet.events_since(0, usize::MAX);
-        let transitions = all.filter_map(|event| health_transition(event, &fleet));
-        assert_eq!(transitions.map(|one| one.rule).collect::<Vec<_>>(), ["thermal"; 2]);
-    }
 }

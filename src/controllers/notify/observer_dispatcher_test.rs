@@ -136,6 +136,26 @@ async fn each_change_of_node_health_is_delivered_to_an_observer_once() {
 }
 
 #[tokio::test(flavor = "current_thread")]
+async fn node_stays_unhealthy_for_observers_until_its_fault_is_cleared() {
+    for is_prompt in [true, false] {
+        let (world, recorder) = (world(), Arc::<RecordingObserver>::default());
+        let mut dispatcher = of(&world, &recorder);
+        world.reconcile(&mut dispatcher);
+        // Each fault is an event, which the next report does not repeat.
+        for events in [HEALTHY, UNHEALTHY, HEALTHY, UNHEALTHY, HEALTHY] {
+            world.report("m-i1", HEALTHY, events);
+            if is_prompt {
+                world.reconcile(&mut dispatcher);
+            }
+        }
+        uncordon(&world, "m-i1");
+        world.reconcile(&mut dispatcher);
+        let expected = ["m-i1 unknown healthy", "m-i1 healthy unhealthy", "m-i1 unhealthy unknown"];
+        assert_eq!(recorder.take(), expected, "prompt: {is_prompt}");
+    }
+}
+
+#[tokio::test(flavor = "current_thread")]
 async fn observers_get_separate_callbacks_for_registration_timeouts_and_launch_failures() {
     let (world, recorder) = (world(), Arc::<RecordingObserver>::default());
     let mut dispatcher = of(&world, &recorder);

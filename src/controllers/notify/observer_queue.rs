@@ -1,4 +1,5 @@
 use std::{
+    cell::LazyCell,
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
     time::Duration,
@@ -10,7 +11,10 @@ use navarch_notify::{
     HealthTransition, InstanceFailure, InstanceObserver, NodeHealthObserver, NotifyError,
 };
 
-use super::event_mapping::{health_transition, instance_failure, is_stale, node_of};
+use super::{
+    event_mapping::{instance_failure, is_stale, node_of},
+    health_changes::HealthChanges,
+};
 use crate::retries::Retries;
 
 /// Maximum number of queued changes per observer. Later ones stay in the event log until there is
@@ -69,7 +73,9 @@ impl ObserverQueue {
     pub(crate) fn read(&mut self, fleet: &FleetState) -> u64 {
         let missed = fleet.first_event_index().saturating_sub(self.read_to.saturating_add(1));
         self.read_to = self.read_to.saturating_add(missed);
-        for event in fleet.events_since(self.read_to, usize::MAX) {
+        let unread_after = self.read_to;
+        let health = LazyCell::new(|| HealthChanges::since(fleet, unread_after));
+        for event in fleet.events_since(unread_after, usize::MAX) {
             if self.waiting.len() >= WAITING {
                 break;
             }
@@ -80,7 +86,7 @@ impl ObserverQueue {
                 // The workload system may act on a node's health.
                 ObserverKind::Webhook(_) if is_observed => None,
                 ObserverKind::Health(_) | ObserverKind::Webhook(_) => {
-                    health_transition(event, fleet).map(Change::Health)
+                    health.of(event).map(Change::Health)
                 }
                 ObserverKind::Instances(_) => instance_failure(event, fleet).map(Change::Instance),
             };

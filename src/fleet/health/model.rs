@@ -140,7 +140,7 @@ pub(crate) fn kept_event(event: &DecidingEvent, now: LogTime) -> DecidingEvent {
 }
 
 /// Returns the verdict's name for events and messages.
-pub(crate) fn verdict_word(verdict: HealthStatus) -> &'static str {
+pub fn verdict_word(verdict: HealthStatus) -> &'static str {
     match verdict {
         HealthStatus::Unknown => "unknown",
         HealthStatus::Healthy => "healthy",
