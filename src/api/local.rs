@@ -79,7 +79,7 @@ impl LocalApi {
         agent::to_message(&self.0.store.view().fleet, command, self.0.store.log_time())
     }
 
-    fn call(&self, principal: Principal) -> Call {
+    pub(crate) fn call(&self, principal: Principal) -> Call {
         let context = CallContext {
             principal,
             origin: None,

@@ -89,7 +89,7 @@ impl FleetStore {
 
     /// Checks that every replica can apply `kind`. An unsupported proposal would stop a replica or
     /// make its state diverge.
-    pub(super) async fn check_level(&self, kind: &Kind) -> Result<(), ProposeError> {
+    pub async fn check_level(&self, kind: &Kind) -> Result<(), ProposeError> {
         self.require_level(required_level(kind)).await
     }
 

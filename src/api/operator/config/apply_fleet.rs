@@ -100,7 +100,7 @@ async fn attempt(
     message.released_operations.retain(|one| scope.has(&one.pool));
     // A retried request is proposed to the Raft log even if nothing would change, because its first
     // attempt may have applied the configuration already.
-    if request.dry_run || (message.changes.is_empty() && !call.context.may_be_retry) {
+    if message.changes.is_empty() && (request.dry_run || !call.context.may_be_retry) {
         return Ok(Answer { message, index: view.index });
     }
     let mut apply = ApplyFleetSpec {
@@ -114,9 +114,13 @@ async fn attempt(
         apply.changes = message.changes.join("; ");
         apply.compared_revision = fleet.spec_revision();
     }
-    let committed = call
-        .propose(Kind::ApplyFleetSpec(apply), &call.operator_once("ApplyFleet", request))
-        .await?;
+    let apply = Kind::ApplyFleetSpec(apply);
+    if request.dry_run {
+        let checked = call.api.store.check_level(&apply).await;
+        checked.map_err(|error| crate::errors::from_propose(&error))?;
+        return Ok(Answer { message, index: view.index });
+    }
+    let committed = call.propose(apply, &call.operator_once("ApplyFleet", request)).await?;
     let changes = earlier_changes(call, fleet, committed.accepted.revision);
     message.changes = changes.unwrap_or(message.changes);
     Ok(Answer { message: ApplyFleetResponse { applied: true, ..message }, index: committed.index })
@@ -254,5 +258,34 @@ fn left(fleet: &FleetState, block: &str, name: &str, force: bool) -> String {
         (0, _) => String::new(),
         (_, true) => format!(", {verb} {machines} {noun}"),
         (_, false) => format!(", {verb} {machines} {noun} (needs --force)"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use navarch_fleet::HIGHEST_LEVEL;
+    use navarch_host::{SharedRng, SystemSpawner};
+    use navarch_store::testing::{TestGroup, raise_level_to};
+
+    use super::*;
+    use crate::{auth::principal::Principal, local::LocalApi};
+
+    #[tokio::test(flavor = "current_thread")]
+    async fn dry_run_refuses_keys_above_the_groups_feature_level() {
+        let (store, _) = TestGroup::at_level(2).leading(1);
+        let (spawner, rng) = (SystemSpawner::current(), SharedRng::seeded(1));
+        let api = LocalApi::new(store.clone(), Arc::default(), spawner, rng);
+        let dry_run = || {
+            let yaml = "pools: {racks: {external: {}}}".to_owned();
+            let request = ApplyFleetRequest { yaml, dry_run: true, ..Default::default() };
+            apply_fleet(api.call(Principal::Operator), request)
+        };
+        let refusal = dry_run().await.map(|answer| answer.message).unwrap_err();
+        assert!(refusal.message().contains("requires feature level 3"), "{refusal}");
+        raise_level_to(&store, HIGHEST_LEVEL);
+        assert!(!dry_run().await.unwrap().message.applied);
+        assert!(store.view().fleet.pool_spec("racks").is_none());
     }
 }
