@@ -176,6 +176,18 @@ async fn job_that_delays_a_termination_stays_protected_when_its_agent_falls_sile
 }
 
 #[tokio::test(flavor = "current_thread")]
+async fn restarted_agent_reports_the_end_of_a_job_that_delays_a_termination() {
+    let mut fleet = terminating().await;
+    report(&mut fleet, true).await;
+    assert!(!may_terminate(&fleet));
+    fleet.register_with(&[("pool", "a"), (GPU_PROCESSES_LABEL, "true")], NODE, "boot-1");
+    assert_eq!(fleet.instance_state(NODE), InstanceState::Terminating);
+    assert!(!may_terminate(&fleet));
+    report(&mut fleet, false).await;
+    assert!(may_terminate(&fleet));
+}
+
+#[tokio::test(flavor = "current_thread")]
 async fn repeated_drain_does_not_delay_a_termination() {
     let fleet = terminating().await;
     drain(&fleet);
@@ -189,4 +201,21 @@ async fn fault_is_an_incident_while_a_job_delays_the_termination() {
     assert!(!may_terminate(&fleet));
     fleet.event(NODE, xid(79, "reboot", "")).await;
     assert_eq!(incident(&fleet, NODE).class, "hardware");
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn incident_counts_the_wait_for_a_job_that_delays_a_replacement() {
+    let mut fleet = busy("").await;
+    fleet.event(NODE, xid(79, "replace", "")).await;
+    for _ in 0..5 {
+        fleet.run(5).await;
+        report(&mut fleet, false).await;
+        may_terminate(&fleet);
+    }
+    assert_eq!(fleet.operation(NODE).and_then(|one| one.step()), Some(Step::Terminate));
+    report(&mut fleet, true).await;
+    assert!(!may_terminate(&fleet) && fleet.world.node(NODE).delays_termination());
+    let before_ms = incident(&fleet, NODE).job_wait_ms;
+    fleet.world.advance(20).await;
+    assert_eq!(incident(&fleet, NODE).job_wait_ms - before_ms, 20_000);
 }

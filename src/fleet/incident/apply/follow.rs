@@ -158,9 +158,6 @@ fn follow(state: &mut FleetState, node: &Node, started: Option<LogTime>) {
         record.incident.same_cause_as = cause;
     }
     details::update(state, &mut record.incident, node, &outage);
-    if before.class.is_empty() {
-        record.incident.started_at = started.map(LogTime::to_timestamp).or(before.started_at);
-    }
     repairs::follow(state, &mut record.incident, node);
     backdate(state, &mut record, node, &outage);
     phases::follow(state, &mut record, node, &outage);
@@ -220,7 +217,8 @@ fn start(state: &mut FleetState, node: &Node, outage: &Outage, started: Option<L
         delete(state, oldest);
     }
     state.incidents.last += 1;
-    let (id, started_at) = (IncidentId(state.incidents.last), Some(from_unix_ms(opened_ms)));
+    let id = IncidentId(state.incidents.last);
+    let started_at = Some(from_unix_ms(started.map_or(opened_ms, LogTime::as_ms)));
     let incident = Incident { id: id.to_string(), started_at, ..details::of_machine(state, node) };
     Record { id, incident, phases: Vec::new(), opened_ms }
 }

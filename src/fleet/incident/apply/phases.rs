@@ -14,7 +14,7 @@ use crate::{
         table::{IncidentTable, Record},
     },
     node::model::Node,
-    operation::model::Step,
+    operation::model::{Operation, Step},
     state::FleetState,
 };
 
@@ -80,9 +80,15 @@ pub(super) fn follow(state: &mut FleetState, record: &mut Record, node: &Node, o
 
 fn rate(incident: &Incident, node: &Node, may_have_jobs: bool) -> LedgerAmounts {
     let gpus = i64::from(incident.gpu_count);
+    // A finished drain continues if work appears before the step that would end it.
+    let is_kept_waiting = |one: &Operation| match one.step() {
+        Some(Step::Drain) => true,
+        Some(step) if step.ends_work() => one.started_at.is_none() || node.delays_termination(),
+        _ => false,
+    };
     let waits = may_have_jobs
         && node.administrative.unfinished_drain().is_some()
-        && node.operation().is_none_or(|one| one.step() == Some(Step::Drain));
+        && node.operation().is_none_or(is_kept_waiting);
     let dollars = incident.price_per_hour.unwrap_or_default().clamp(0.0, MAX_PRICE);
     #[expect(clippy::cast_possible_truncation, reason = "the price is clamped")]
     let price = (dollars * PRICE_UNITS).round() as i64;

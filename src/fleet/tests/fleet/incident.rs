@@ -1,6 +1,8 @@
 //! Tests of incidents and of the reliability report.
 
-use navarch_fleet::{FleetState, HIGHEST_LEVEL, LogTime, REPAIR_LABEL, TOPOLOGY_LABEL};
+use navarch_fleet::{
+    FleetState, GPU_PROCESSES_LABEL, HIGHEST_LEVEL, LogTime, REPAIR_LABEL, TOPOLOGY_LABEL,
+};
 use navarch_proto::{
     api::{
         CommandResult, DecidingEvent, GetReliabilityRequest, GetReliabilityResponse,
@@ -270,6 +272,7 @@ fn node_that_is_broken_when_the_level_rises_gets_an_incident_and_keeps_its_histo
     fleet.advance(HOUR);
     assert_eq!(incidents(&fleet)[0].started_at, Some(from_unix_ms(START_MS)));
     assert_eq!(minutes(&total(&fleet)), [240.0, 0.0, 60.0]);
+    assert_eq!(total(&fleet).faults, 0, "the fault is older than the observed time");
     assert_eq!(fleet.state.node_gpu_history("n0"), history);
 }
 
@@ -287,7 +290,8 @@ fn flapping_node_has_few_records_but_all_of_its_downtime_counts() {
     }
 }
 
-/// Runs the repair of an XID on node `r`, whose drain takes half an hour, and returns its action.
+/// Runs the repair of an XID on node `r`, and returns its action. Its drain resumes once, and takes
+/// half an hour in total.
 fn repair(fleet: &mut Fleet) -> String {
     let node_id = || "r".to_owned();
     let start = |fleet: &mut Fleet| {
@@ -304,8 +308,15 @@ fn repair(fleet: &mut Fleet) -> String {
     };
     observe(fleet, "r", &[xid(95)]);
     start(fleet);
-    fleet.advance(30 * MINUTE);
-    fleet.accept(Kind::FinishDrain(log::FinishDrain { node_id: node_id(), ..Default::default() }));
+    let finish =
+        || Kind::FinishDrain(log::FinishDrain { node_id: node_id(), ..Default::default() });
+    fleet.advance(20 * MINUTE);
+    fleet.accept(finish());
+    let node_revision = fleet.state.node("r").unwrap().revision.0;
+    let work = "a late job".to_owned();
+    fleet.accept(Kind::ReopenDrain(log::ReopenDrain { node_id: node_id(), node_revision, work }));
+    fleet.advance(10 * MINUTE);
+    fleet.accept(finish());
     start(fleet);
     let command = fleet.state.node("r").unwrap().operation().unwrap().command.clone();
     fleet.advance(30 * MINUTE);
@@ -330,7 +341,7 @@ fn repairs_in_incidents_decide_escalation_repeat_offenders_and_success_rates() {
     let standalone_repairs = vec!["reset-gpu".to_owned(), "reboot".to_owned()];
     spec.settings = Some(log::Settings { standalone_repairs, ..Default::default() });
     fleet.accept(apply_spec(spec));
-    join(&mut fleet, "r", &[(REPAIR_LABEL, "reset-gpu,reboot")]);
+    join(&mut fleet, "r", &[(REPAIR_LABEL, "reset-gpu,reboot"), (GPU_PROCESSES_LABEL, "true")]);
     for (action, days) in [("reset-gpu", 1), ("reboot", 8), ("reset-gpu", 1)] {
         assert_eq!(repair(&mut fleet), action);
         fleet.advance(days * DAY);
