@@ -170,7 +170,7 @@ async fn check_invariants(
             kills(host, group, of(Victims::Leader)).await?.checked.invariants
         }
         BugHuntRun::KillsOfAll => {
-            // With more writers, the next write often syncs an entry before its client is answered.
+            // Another writer's sync would also cover this one's entry, and could hide the bug.
             let options = KillsOptions { clients: 1, registers: 0, ..of(Victims::All) };
             kills(host, group, options).await?.checked.invariants
         }
