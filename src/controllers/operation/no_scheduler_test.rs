@@ -207,12 +207,14 @@ async fn fault_is_an_incident_while_a_job_delays_the_termination() {
 async fn incident_counts_the_wait_for_a_job_that_delays_a_replacement() {
     let mut fleet = busy("").await;
     fleet.event(NODE, xid(79, "replace", "")).await;
+    fleet.run(600).await;
+    fleet.boot_requested().await;
     for _ in 0..5 {
         fleet.run(5).await;
         report(&mut fleet, false).await;
         may_terminate(&fleet);
     }
-    assert_eq!(fleet.operation(NODE).and_then(|one| one.step()), Some(Step::Terminate));
+    assert_eq!(fleet.progress(NODE), "fault terminate running");
     report(&mut fleet, true).await;
     assert!(!may_terminate(&fleet) && fleet.world.node(NODE).delays_termination());
     let before_ms = incident(&fleet, NODE).job_wait_ms;
