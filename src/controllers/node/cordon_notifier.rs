@@ -89,15 +89,19 @@ impl CordonNotifier {
     /// Queues notifications for the events added since the last call.
     fn read(&mut self, fleet: &FleetState) {
         let newest = fleet.last_event_index();
-        let since_ms = fleet.session().opened_at.as_ms().saturating_sub(LOOK_BACK_MS);
         let fresh = self.read_to.is_none();
+        let since_ms = if fresh { undelivered_since_ms(fleet) } else { 0 };
         let problems = last_known(fleet, ProblemKind::NotDelivered).take_while(|_| fresh);
         let undelivered: BTreeSet<_> = problems.flat_map(|one| one.nodes).collect();
         for event in fleet.events_since(self.read_to.unwrap_or(0), usize::MAX) {
+            // A node that a restored snapshot shows as uncordoned may have failed since.
+            if event.kind == EventKind::AdoptionBegun.as_str() {
+                self.waiting.retain(|_, one| one.kind == AnnouncementKind::Cordon);
+            }
             let Some(node_id) = node_of(event).filter(|_| supersedes_pending(&event.kind)) else {
                 continue;
             };
-            if fresh && time_ms(event) < since_ms && !undelivered.contains(node_id) {
+            if time_ms(event) < since_ms && !undelivered.contains(node_id) {
                 continue;
             }
             // The machine of a forgotten node can return, so its uncordon is still delivered.
@@ -122,8 +126,10 @@ impl CordonNotifier {
     }
 
     fn begin(&mut self, leader: &LeaderSession, fleet: &FleetState, now: Instant) {
-        let due = self.waiting.iter().filter(|(node_id, _)| {
-            !self.calls.is_busy(node_id) && self.retries.is_due(node_id, now)
+        let due = self.waiting.iter().filter(|(node_id, one)| {
+            // In adopt mode, an operator can still repeat the cordons that the snapshot lacks.
+            let is_held = one.kind == AnnouncementKind::Uncordon && fleet.adoption().is_some();
+            !is_held && !self.calls.is_busy(node_id) && self.retries.is_due(node_id, now)
         });
         let room = MAX_IN_FLIGHT.saturating_sub(self.calls.count());
         let due: Vec<_> = due.take(room).map(|(_, one)| Arc::clone(one)).collect();
@@ -172,6 +178,20 @@ impl CordonNotifier {
             self.undelivered.record(node, error.as_deref(), store.log_time());
         }
     }
+}
+
+/// Returns the time from which an earlier leader may have left notifications undelivered. That
+/// includes all of a current or recent adopt mode, in which uncordons are held back.
+fn undelivered_since_ms(fleet: &FleetState) -> u64 {
+    let last_ms = |kind: EventKind| {
+        let all = fleet.events_since(0, usize::MAX).filter(|event| event.kind == kind.as_str());
+        all.last().map_or(0, |event| time_ms(event))
+    };
+    let since_ms = fleet.session().opened_at.as_ms().saturating_sub(LOOK_BACK_MS);
+    if fleet.adoption().is_some() || last_ms(EventKind::AdoptionEnded) > since_ms {
+        return since_ms.min(last_ms(EventKind::AdoptionBegun));
+    }
+    since_ms
 }
 
 /// Returns a node's pool, or the pool named `former` if its record is gone.

@@ -1,5 +1,6 @@
 use navarch_proto::fleet::{
-    CordonNode, DrainNode, NotifierSpec, RefuseDrain, UncordonNode, proposal::Kind,
+    BeginAdoption, CordonNode, DrainNode, EndAdoption, NotifierSpec, RefuseDrain, UncordonNode,
+    proposal::Kind,
 };
 
 use super::*;
@@ -100,6 +101,36 @@ async fn canceling_a_drain_notifies_the_workload_scheduler_whether_the_node_stay
     leader.propose(Kind::RefuseDrain(refuse("m-i1"))).await.unwrap();
     world.reconcile(&mut announcer);
     assert_eq!(world.workloads.take_calls(), [""; 0]);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn restored_group_repeats_no_old_uncordon_and_sends_new_ones_when_adopt_mode_ends() {
+    for new_leader_at in ["never", "before the end", "after the end"] {
+        let mut world = world();
+        cordon(&world, "m-i1", "");
+        uncordon(&world, "m-i1", "in the snapshot");
+        cordon(&world, "m-i2", "fan noise");
+        let restore = BeginAdoption { machine_tag: "old".to_owned(), ..Default::default() };
+        world.accept(Kind::BeginAdoption(restore));
+        let mut notifier = announcer(&world);
+        world.reconcile(&mut notifier);
+        assert_eq!(world.workloads.take_calls(), ["cordon m-i2: fan noise"]);
+        uncordon(&world, "m-i2", "repaired");
+        world.advance(600).await;
+        if new_leader_at == "before the end" {
+            world.new_session();
+            notifier = announcer(&world);
+        }
+        world.reconcile(&mut notifier);
+        assert_eq!(world.workloads.take_calls(), [""; 0], "{new_leader_at}");
+        world.accept(Kind::EndAdoption(EndAdoption {}));
+        if new_leader_at == "after the end" {
+            world.new_session();
+            notifier = announcer(&world);
+        }
+        world.reconcile(&mut notifier);
+        assert_eq!(world.workloads.take_calls(), ["uncordon m-i2: repaired"], "{new_leader_at}");
+    }
 }
 
 #[tokio::test(flavor = "current_thread")]
