@@ -2,12 +2,12 @@
 
 use navarch_proto::api::{GpuInfo, Incident, IncidentFault};
 
-use super::evidence;
+use super::{evidence, phases};
 use crate::{
     breaker::model::BreakerKey,
     health::condition::{Condition, ConditionClass, ConditionSource},
     incident::{
-        model::IncidentClass,
+        model::{IncidentClass, ms},
         outage::{Outage, fault_name, xid},
         table::cause_name,
     },
@@ -16,6 +16,7 @@ use crate::{
     operation::{model::Step, repairs::gpu_of},
     state::FleetState,
     text::cut,
+    time::LogTime,
 };
 
 /// Returns an incident that only describes the node's machine.
@@ -68,6 +69,17 @@ pub(super) fn update(
         incident.switch_path.clone_from(&location.path);
         incident.nvlink_domain.clone_from(&location.nvlink_domain);
     }
+    // An outage that is older than the records may have been cordoned and drained at any time.
+    if ms(incident.started_at) >= state.incidents.ledger.since_ms {
+        add_drain_times(incident, node, state.log_time);
+    }
+    add_faults(state, incident, node);
+    add_identities(incident, node);
+    evidence::request(state, incident, node);
+    add_cause(state, incident, node);
+}
+
+fn add_drain_times(incident: &mut Incident, node: &Node, now: LogTime) {
     let (is_cordoned, drain) = match node.administrative {
         SchedulingState::Draining(drain) => (true, Some(drain)),
         other => (other == SchedulingState::Cordoned, None),
@@ -79,12 +91,11 @@ pub(super) fn update(
         (&mut incident.drain_started_at, drain.is_some()),
         (&mut incident.drained_at, is_drained),
     ] {
-        *time = time.or(now.filter(|_| has_happened));
+        *time = time.or(has_happened.then(|| now.to_timestamp()));
     }
-    add_faults(state, incident, node);
-    add_identities(incident, node);
-    evidence::request(state, incident, node);
-    add_cause(state, incident, node);
+    if phases::waits_for_jobs(node) {
+        incident.drained_at = None;
+    }
 }
 
 fn add_faults(state: &FleetState, incident: &mut Incident, node: &Node) {

@@ -64,7 +64,8 @@ pub(crate) fn begin(state: &mut FleetState) {
         state.incidents.ledger.book(now_ms, group, Entry::nodes(count));
     }
     for node in state.nodes.clone().iter().filter(|node| !node.is_gone()) {
-        follow(state, node, node.broken_since().or(node.maintenance_since()));
+        let operated_since = node.operation().map(|one| one.created_at);
+        follow(state, node, node.broken_since().or(node.maintenance_since()).or(operated_since));
     }
 }
 

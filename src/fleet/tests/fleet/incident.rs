@@ -273,6 +273,8 @@ fn node_that_is_broken_when_the_level_rises_gets_an_incident_and_keeps_its_histo
     assert_eq!(incidents(&fleet)[0].started_at, Some(from_unix_ms(START_MS)));
     assert_eq!(minutes(&total(&fleet)), [240.0, 0.0, 60.0]);
     assert_eq!(total(&fleet).faults, 0, "the fault is older than the observed time");
+    assert_ne!(fleet.state.node("n0").unwrap().administrative.to_string(), "active");
+    assert_eq!(incidents(&fleet)[0].cordoned_at, None, "the cordon's time is unknown");
     assert_eq!(fleet.state.node_gpu_history("n0"), history);
 }
 
@@ -316,7 +318,9 @@ fn repair(fleet: &mut Fleet) -> String {
     let work = "a late job".to_owned();
     fleet.accept(Kind::ReopenDrain(log::ReopenDrain { node_id: node_id(), node_revision, work }));
     fleet.advance(10 * MINUTE);
+    assert_eq!(incidents(fleet).pop().unwrap().drained_at, None);
     fleet.accept(finish());
+    assert_eq!(incidents(fleet).pop().unwrap().drained_at, Some(from_unix_ms(fleet.now_ms)));
     start(fleet);
     let command = fleet.state.node("r").unwrap().operation().unwrap().command.clone();
     fleet.advance(30 * MINUTE);
