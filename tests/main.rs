@@ -23,4 +23,5 @@ mod released_paths {
     include!("released/2570083/paths.rs");
     include!("released/0.2.0/paths.rs");
     include!("released/0.3.0/paths.rs");
+    include!("released/0.4.0/paths.rs");
 }
