@@ -301,6 +301,7 @@ async fn assert_verbs_name_adopt_mode(group: &Group, client: &Client) {
     for verb in ["cordon", "uncordon"] {
         let ended = navarch(group, &[verb, node_id]).await;
         assert_ends(&ended, 0, "is not applied in Slurm or Kubernetes now");
+        assert_ends(&ended, 0, "uncordons when the mode ends");
     }
 }
 

@@ -52,9 +52,13 @@ pub(crate) async fn warn(invocation: &Invocation) {
         message(&crate::output::one_line_of(&format!("warning: {}: {}", one.subject, one.text)));
     }
     if let Some(Suspension { cause, end }) = Suspension::of(&status) {
+        let webhook = match status.superseded.is_empty() {
+            true => "A webhook gets cordons and drains now, and uncordons when the mode ends",
+            false => "A webhook may still be called",
+        };
         message(&format!(
             "warning: this change is not applied in Slurm or Kubernetes now, because {cause}; \
-             {end}. A webhook may still be called"
+             {end}. {webhook}"
         ));
     }
 }

@@ -48,7 +48,8 @@ fn deadline_ms(spec: &PoolSpec, now_ms: u64) -> u64 {
     }
 }
 
-/// Returns the next step for removing an instance, or `None` while its node is draining.
+/// Returns the next step for removing an instance, or `None` while its node is being checked or
+/// drained.
 fn step(fleet: &FleetState, instance: &Instance, deadline_ms: u64) -> Option<Kind> {
     let reason = removals::reason(fleet, instance);
     let terminate = |reason| removals::terminate(instance, reason);
@@ -60,6 +61,8 @@ fn step(fleet: &FleetState, instance: &Instance, deadline_ms: u64) -> Option<Kin
             Some(terminate(reason))
         }
         SchedulingState::Draining(Drain { drained: false, .. }) => None,
+        // A drain ends the wait for the check, so canceling it would leave the node cordoned for good.
+        SchedulingState::Cordoned if node.awaits_preflight => None,
         SchedulingState::Active | SchedulingState::Cordoned => Some(Kind::DrainNode(DrainNode {
             node_id: node.id.as_str().to_owned(),
             reason,

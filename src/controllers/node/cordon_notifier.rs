@@ -183,15 +183,17 @@ impl CordonNotifier {
 /// Returns the time from which an earlier leader may have left notifications undelivered. That
 /// includes all of a current or recent adopt mode, in which uncordons are held back.
 fn undelivered_since_ms(fleet: &FleetState) -> u64 {
-    let last_ms = |kind: EventKind| {
-        let all = fleet.events_since(0, usize::MAX).filter(|event| event.kind == kind.as_str());
-        all.last().map_or(0, |event| time_ms(event))
-    };
-    let since_ms = fleet.session().opened_at.as_ms().saturating_sub(LOOK_BACK_MS);
-    if fleet.adoption().is_some() || last_ms(EventKind::AdoptionEnded) > since_ms {
-        return since_ms.min(last_ms(EventKind::AdoptionBegun));
+    let (mut begun_ms, mut ended_ms) = (0, 0);
+    for event in fleet.events_since(0, usize::MAX) {
+        if event.kind == EventKind::AdoptionBegun.as_str() {
+            begun_ms = time_ms(event);
+        } else if event.kind == EventKind::AdoptionEnded.as_str() {
+            ended_ms = time_ms(event);
+        }
     }
-    since_ms
+    let since_ms = fleet.session().opened_at.as_ms().saturating_sub(LOOK_BACK_MS);
+    let was_adopting = fleet.adoption().is_some() || ended_ms > since_ms;
+    if was_adopting { since_ms.min(begun_ms) } else { since_ms }
 }
 
 /// Returns a node's pool, or the pool named `former` if its record is gone.

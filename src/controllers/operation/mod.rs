@@ -4,6 +4,7 @@
 //! | module | contents |
 //! |---|---|
 //! | `planner` | decides which steps start now, subject to the safety gate and the schedulers |
+//! | `corrections` | ends operations that no longer fit their nodes |
 //! | `controller` | the controller that proposes those steps |
 //! | `restarter` | the controller that restarts lost machines through their provider |
 //! | `host_repairs` | the controller that reports faulty hosts to their providers |
@@ -14,6 +15,7 @@
 //! | `drain` | follows the progress of drains |
 
 pub(crate) mod controller;
+mod corrections;
 pub(crate) mod drain;
 pub(crate) mod hand_overs;
 pub(crate) mod host_repairs;

@@ -14,7 +14,7 @@ use navarch_rollout::window_wait;
 use navarch_scaling::LaunchHold;
 use navarch_store::liveness::Liveness;
 
-use super::{drain::drains::gave_up, hand_overs};
+use super::{corrections, drain::drains::gave_up, hand_overs};
 use crate::{
     breaker::breaker_check::BreakerCheck,
     compat,
@@ -172,6 +172,10 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         let Some(step) = operation.step().filter(|step| *step != Step::Check) else {
             return Ok(());
         };
+        if let Some(correction) = corrections::plan(self.fleet, self.schedulers, node, self.now) {
+            self.steps.push(correction);
+            return Ok(());
+        }
         if self.is_being_exchanged(node, operation) {
             return Err(Wait::Brief(
                 "the machine is being exchanged for a spare machine from another pool".to_owned(),

@@ -146,9 +146,11 @@ impl<'a> Planner<'a> {
         let mut group = self.with_members(before.unwrap_or(&new), &members);
         (group.job, group.nodes) = (gang.job.clone(), gang.nodes);
         group.zone = common_zone(&members).to_owned();
-        if members.is_empty() || self.is_suspended() {
+        // An earlier job that takes the idle machines may never start, so the timeout runs on.
+        let has_lent = !free.is_empty() && gang_timeout_ms(self.spec).is_some();
+        if (members.is_empty() && !has_lent) || self.is_suspended() {
             group.billed_since_ms = 0;
-        } else if group.billed_since_ms == 0 && !self.awaits_cooldown() {
+        } else if group.billed_since_ms == 0 && !members.is_empty() && !self.awaits_cooldown() {
             group.billed_since_ms = self.now.as_ms();
         }
         Some(group)

@@ -265,13 +265,18 @@ impl FleetState {
             (Step::Preflight | Step::Check, _) => vec![goal],
             _ => vec![Step::Drain, goal, Step::Verify],
         };
-        // A lost node is drained to ask its webhook, or to wait for the processes that its agent
-        // last reported. A workload scheduler can be queried directly.
-        let waits = self.has_webhook(node) || (is_watched && !self.has_scheduler(node));
-        if cause == Cause::Unreachable && !waits {
+        if cause == Cause::Unreachable && !self.is_drained_when_lost(node) {
             steps.retain(|step| *step != Step::Drain);
         }
         steps
+    }
+
+    /// Returns whether a lost node is drained to ask its webhook, or to wait for the processes that
+    /// its agent last reported. A workload scheduler can be queried directly.
+    #[doc(hidden)]
+    pub fn is_drained_when_lost(&self, node: &Node) -> bool {
+        let is_watched = self.supports(Feature::Occupancy) && self.has_agent_witness(node);
+        self.has_webhook(node) || (is_watched && !self.has_scheduler(node))
     }
 
     /// Returns the configuration of the node's pool.

@@ -60,7 +60,8 @@ impl AgentLink<'_> {
         }
         let fleet = self.plane.fleet();
         let Some(node) = fleet.node(&machine.id) else { return };
-        let is_quiet = !node.wants_attention() && !machine.fails_check(now);
+        let is_quiet =
+            !node.wants_attention() && !machine.fails_check(now) && !machine.reported_failure;
         let interval = match is_quiet && machine.hold.is_none() {
             true => QUIET_REPORT_INTERVAL,
             false => fleet.settings().health_check_interval_ms,

@@ -155,13 +155,14 @@ impl Machine {
                     ends_at: end(now, withdrawn_after).min(at + MAINTENANCE_WINDOW),
                     has_begun: false,
                     reported_at: None,
+                    is_sent: false,
                     end_reported_at: None,
                     is_overridden: false,
                 });
             }
             Fault::DeadAgent { lasts } => {
                 self.agent_dead_until = end(now, lasts);
-                (self.is_registered, self.task) = (false, None);
+                self.stop_agent();
             }
             Fault::Partition { lasts } => self.partitioned_until = after(now, lasts),
             Fault::DeadMachine { fixed_by } => (self.crash, self.job) = (Some(fixed_by), None),

@@ -69,6 +69,7 @@ fn next_step(spec: &PoolSpec, group: &LaunchGroup, now: LogTime) -> String {
     let text = match launch_group_deadline(group, spec) {
         _ if group.release.is_some() => "releasing them to try another zone",
         Some(at) if at > now => return format!("times out {}", relative(at, now)),
+        Some(_) if group.members.is_empty() => "timed out, but earlier jobs have the idle machines",
         Some(_) => "timed out, but min_nodes, spares, reserved and protected machines are kept",
         None if group.members.len() >= group.nodes as usize => "waiting until they are ready",
         None if gang_timeout_ms(spec).is_none() => "no time limit (workload.gang_timeout: never)",

@@ -2,7 +2,7 @@
 
 use navarch_proto::api::{GpuInfo, Incident, IncidentFault};
 
-use super::{evidence, phases};
+use super::evidence;
 use crate::{
     breaker::model::BreakerKey,
     health::condition::{Condition, ConditionClass, ConditionSource},
@@ -93,7 +93,7 @@ fn add_drain_times(incident: &mut Incident, node: &Node, now: LogTime) {
     ] {
         *time = time.or(has_happened.then(|| now.to_timestamp()));
     }
-    if phases::waits_for_jobs(node) {
+    if node.waits_for_jobs() {
         incident.drained_at = None;
     }
 }

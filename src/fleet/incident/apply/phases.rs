@@ -14,7 +14,6 @@ use crate::{
         table::{IncidentTable, Record},
     },
     node::model::Node,
-    operation::model::{Operation, Step},
     state::FleetState,
 };
 
@@ -78,20 +77,9 @@ pub(super) fn follow(state: &mut FleetState, record: &mut Record, node: &Node, o
     state.incidents.start(record, IncidentPhase { account, rate, since_ms, until_ms: 0 });
 }
 
-/// Returns whether the node's drain waits for jobs. A finished drain continues if work appears
-/// before the step that would end it.
-pub(super) fn waits_for_jobs(node: &Node) -> bool {
-    let is_kept_waiting = |one: &Operation| match one.step() {
-        Some(Step::Drain) => true,
-        Some(step) if step.ends_work() => one.started_at.is_none() || node.delays_termination(),
-        _ => false,
-    };
-    node.administrative.unfinished_drain().is_some() && node.operation().is_none_or(is_kept_waiting)
-}
-
 fn rate(incident: &Incident, node: &Node, may_have_jobs: bool) -> LedgerAmounts {
     let gpus = i64::from(incident.gpu_count);
-    let waits = may_have_jobs && waits_for_jobs(node);
+    let waits = may_have_jobs && node.waits_for_jobs();
     let dollars = incident.price_per_hour.unwrap_or_default().clamp(0.0, MAX_PRICE);
     #[expect(clippy::cast_possible_truncation, reason = "the price is clamped")]
     let price = (dollars * PRICE_UNITS).round() as i64;

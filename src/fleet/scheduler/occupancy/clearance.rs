@@ -8,7 +8,7 @@ use crate::{
     instance::model::Instance,
     limits::MAX_JOBS_PER_ENTRY,
     node::model::Node,
-    operation::model::{Cause, Step},
+    operation::model::{Cause, Operation, Step},
     state::FleetState,
     time::LogTime,
 };
@@ -143,6 +143,18 @@ impl Node {
     #[doc(hidden)]
     pub fn delays_termination(&self) -> bool {
         self.terminates_if_free() && self.administrative.unfinished_drain().is_some()
+    }
+
+    /// Returns whether the node's drain waits for jobs. A finished drain continues if work appears
+    /// before the step that would end it.
+    pub(crate) fn waits_for_jobs(&self) -> bool {
+        let is_kept_waiting = |one: &Operation| match one.step() {
+            Some(Step::Drain) => true,
+            Some(step) if step.ends_work() => one.started_at.is_none() || self.delays_termination(),
+            _ => false,
+        };
+        self.administrative.unfinished_drain().is_some()
+            && self.operation().is_none_or(is_kept_waiting)
     }
 
     /// Returns whether the node may still have work, although the deadline of an operator's drain

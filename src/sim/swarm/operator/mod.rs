@@ -166,6 +166,9 @@ impl Context<'_> {
                 };
                 let affected = self.world.live().filter(is_affected).map(|one| one.number);
                 let affected = affected.collect();
+                if view.fleet.level() < 3 {
+                    self.world.old_snapshot_until = after(now, age);
+                }
                 self.plans.push((after(now, age), Plan::Restore(view, affected)));
             }
             Command::RaiseLevel => self.raise_level()?,
@@ -361,6 +364,7 @@ impl Context<'_> {
         self.plane.restore(backup)?;
         self.plane.raise_level(level)?;
         let has_webhook = self.world.setup.workloads == Workloads::Webhook;
+        let now = self.world.now;
         for machine in &mut self.world.machines {
             // Cordons made after the backup are forgotten on restore, because Navarch cannot read
             // them back from a webhook (docs/runbook.md, "Adopt mode").
@@ -369,8 +373,15 @@ impl Context<'_> {
                 && backup.fleet.node(&machine.id).is_none_or(|node| !node.wants_attention());
             let node = backup.fleet.node(&machine.id);
             let has_rebooted = node.is_some_and(|node| node.boot_id() != machine.boots.to_string());
-            machine.has_stale_record |=
-                is_cordon_forgotten || has_rebooted || affected.contains(&machine.number);
+            // "Later faults, such as XIDs, are lost", and so are their hand-overs.
+            let is_hand_over_forgotten =
+                machine.is_with_owner() && node.is_none_or(|node| node.hand_over().is_none());
+            machine.has_stale_record |= is_cordon_forgotten
+                || is_hand_over_forgotten
+                || has_rebooted
+                || affected.contains(&machine.number);
+            machine.has_forgotten_work |= machine.driver_unloaded_until > now
+                && node.is_none_or(|node| node.maintenance_since().is_none());
             // No orphans remain after a restore, because Navarch adopts every machine that has the
             // cluster's label.
             machine.is_orphan = false;

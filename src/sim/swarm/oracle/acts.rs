@@ -42,6 +42,7 @@ struct Case<'a> {
     is_for_rollout: bool,
     ends_job_early: bool,
     below_level_2_at: u64,
+    has_level_2: bool,
 }
 
 impl Oracle {
@@ -85,6 +86,7 @@ impl Oracle {
                 || super::rollouts::is_in_turn(machine, fleet),
             ends_job_early: machine.job.is_some_and(|job| !self.may_end(act, machine, job, world)),
             below_level_2_at: self.below_level_2_at,
+            has_level_2: fleet.has_operations(),
             is_needed_soon: (staying + 1..=others).contains(&wanted),
             is_surplus: others >= wanted
                 || self.surplus_at.get(&machine.pool).is_some_and(|at| world.now < at + LAG),
@@ -271,7 +273,11 @@ impl Case<'_> {
                 && !one.has_stale_record
         };
         let rack: Vec<_> = self.world.live().filter(|one| one.rack == self.machine.rack).collect();
+        // "A rack that became unreachable before the rise" may get no breaker (docs/upgrade.md).
+        let began_before_rise = self.has_level_2
+            && self.machine.dark_since.is_some_and(|at| at <= self.below_level_2_at);
         is_dark(self.machine)
+            && !began_before_rise
             && self.world.pools.iter().all(|pool| pool.rollout.is_none())
             && rack.iter().filter(|one| one.number != self.machine.number).count() >= 3
             && rack.iter().all(|one| is_dark(one))

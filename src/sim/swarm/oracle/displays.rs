@@ -3,13 +3,15 @@
 
 use std::cell::OnceCell;
 
-use navarch_fleet::{FleetState, LogTime, Node, NodeCommand, NodeState, Problem, Step};
+use navarch_fleet::{
+    FleetState, LogTime, Node, NodeCommand, NodeState, Problem, ProblemKind, Step,
+};
 use navarch_store::liveness::Liveness;
 
 use super::{Finding, Invariant, Oracle, queries::may_cordon};
 use crate::swarm::{
     time::HOUR,
-    world::{Machine, Notice, World},
+    world::{Job, Machine, Notice, World},
 };
 
 /// What an operator sees at one moment.
@@ -33,6 +35,8 @@ impl<'a> Displays<'a> {
     fn neglect(&self, node: &Node, machine: &Machine, world: &World) -> Option<Finding> {
         let (id, operation) = (&machine.id, node.operation());
         let is_ahead = |one: &Notice| one.is_expected(world.now) && world.now + HOUR < one.at;
+        let is_reopened = node.administrative.unfinished_drain().is_some()
+            && operation.is_some_and(|one| one.has_done(Step::Drain) && one.started_at.is_none());
         let has_end = match operation.and_then(|one| one.step()) {
             // The drain for an interruption begins 65 minutes ahead.
             Some(Step::Drain) if machine.notices.iter().any(is_ahead) => true,
@@ -41,12 +45,12 @@ impl<'a> Displays<'a> {
             Some(Step::AwaitCloud) => {
                 machine.notices.iter().any(|one| one.is_expected(world.now) && world.now < one.at)
             }
-            // Agents that are no witnesses "still wait for processes before a reset, a reboot or a
-            // step of a rollout" (docs/jobs.md). The command expires at the job's deadline plus the
-            // step's time limit.
+            // The drain continues, because a job has appeared since it finished.
+            Some(_) if is_reopened => machine.job.is_some(),
+            // "The agent waits for that process" (docs/limits.md). The command expires at the job's
+            // deadline plus the step's time limit.
             Some(Step::ResetGpu | Step::Reboot) => {
-                machine.has_old_agent
-                    && machine.job.is_some()
+                machine.job.is_some()
                     && waiting_command(machine, self.fleet)
                         .is_some_and(|command| self.now < command.deadline)
             }
@@ -56,7 +60,16 @@ impl<'a> Displays<'a> {
                 .is_some_and(|at| world.now < at.as_ms() + 24 * HOUR),
             _ => false,
         };
-        if machine.hold.is_some() || has_end || self.fleet.is_listed(node, self.problems()) {
+        // "A domain's breaker also stands for the wider ones that it explains" (docs/limits.md).
+        let is_in_outage = || {
+            self.fleet.stopped_by(node, self.now).is_some()
+                && self.problems().iter().any(|one| one.kind == ProblemKind::Breaker)
+        };
+        if machine.hold.is_some()
+            || has_end
+            || is_in_outage()
+            || self.fleet.is_listed(node, self.problems())
+        {
             return None;
         }
         let Some(operation) = operation else {
@@ -86,7 +99,11 @@ impl Oracle {
             let message = format!("{id} {truth}, but has been shown as {state}");
             findings.push((Invariant::StatesAreTrue, message));
         }
-        if state.is_out_of_service() {
+        // The cordon that "a failed manual repair has left" at level 1 becomes maintenance
+        // (docs/upgrade.md).
+        let is_inherited = node.operator_hold().is_some()
+            && machine.request.is_some_and(|one| one.at <= self.below_level_2_at);
+        if state.is_out_of_service() && !is_inherited {
             findings.extend(displays.neglect(node, machine, world));
         }
         // "Once a machine's termination is decided, a fault opens an incident only while a job
@@ -112,10 +129,11 @@ impl Oracle {
         let accepts_work = world.accepts_work(machine, fleet);
         let has_job = || machine.job.is_some_and(|job| self.is_witnessed(machine, job, world));
         // A node whose agent already waits to repair it "stays drained when the level rises"
-        // (docs/upgrade.md), and "if a process starts while its agent prepares a reset or a reboot"
-        // (docs/limits.md).
+        // (docs/upgrade.md), and "if a process starts, or is first reported, while its agent prepares
+        // a reset or a reboot" (docs/limits.md).
+        let seen_at = |job: Job| if machine.has_old_agent { job.listed_at } else { job.since };
         let stays_drained = || {
-            let changed_at = self.old_level_at.max(machine.job.map_or(0, |job| job.since));
+            let changed_at = self.old_level_at.max(machine.job.map_or(0, seen_at));
             waiting_command(machine, fleet).is_some_and(|one| one.issued_at.as_ms() <= changed_at)
         };
         // Without a pool, "readiness counts only for a node that has been ready before"

@@ -11,6 +11,8 @@ use crate::swarm::{
 
 /// How long a failure or a removal can contribute to a breaker's opening.
 const RECENT: u64 = 15 * MINUTE;
+/// How old a notification may be when a new leader repeats it.
+const REPEATED: u64 = 2 * MINUTE;
 
 impl Oracle {
     pub(super) fn judge_external(&mut self, world: &World, fleet: &FleetState) -> Vec<Finding> {
@@ -35,7 +37,9 @@ impl Oracle {
             self.untouched_since.entry(machine.number).or_insert(world.now);
         }
         let (at, what) = machine.custody.last_write?;
-        let is_late = *self.untouched_since.get(&machine.number)? < at;
+        // "A notification may be delivered twice" to a webhook (docs/workload-system.md).
+        let grace = if world.has_scheduler() { 0 } else { REPEATED };
+        let is_late = *self.untouched_since.get(&machine.number)? + grace < at;
         let message = || format!("Navarch wrote {what} for {} in observe mode", machine.id);
         is_late.then(|| (Invariant::ObserveModeOnlyObserves, message()))
     }
@@ -119,7 +123,10 @@ fn mistakes_removal(world: &World, fleet: &FleetState) -> Option<Finding> {
 pub(super) fn leftover(machine: &Machine, world: &World, fleet: &FleetState) -> Option<Finding> {
     let id = &machine.id;
     if machine.terminated_at.is_some() {
+        // "A node that the leader has never seen in a listing is declared lost instead"
+        // (docs/owners.md).
         let is_kept = machine.custody.removal_at.is_some()
+            && machine.custody.was_listed
             && !is_cordoned(machine)
             && world.has_scheduler()
             && fleet.node(id).is_some();

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use navarch_fleet::{FleetState, LogTime};
+use navarch_fleet::{FleetState, LogTime, Step};
 use navarch_proto::{api::NodeStatus, timestamp::to_unix_ms};
 
 use super::{
@@ -52,7 +52,6 @@ pub(super) struct History {
     /// Whether the agent has reported an XID, which does not clear by itself.
     has_xid: bool,
     awaits_preflight: bool,
-    has_node: bool,
 }
 
 impl Oracle {
@@ -66,13 +65,17 @@ impl Oracle {
             }
             history.awaits_preflight =
                 fleet.node(&machine.id).is_some_and(|one| one.awaits_preflight);
-            history.has_node = fleet.node(&machine.id).is_some();
             history.has_xid |=
                 machine.faults.iter().any(|one| one.xid.and(one.reported_at).is_some());
+            // After a restore, "a fault that is still on record" counts again (docs/runbook.md).
+            history.has_xid |= machine.has_stale_record
+                && fleet.node(&machine.id).is_some_and(|one| one.faults().next().is_some());
             let has_fault = history.has_xid || machine.reported_failure;
             for (reason, limit, runs) in self.terms(machine, has_fault, world) {
-                // Below level 3, a deadline is a fixed time, which later levels keep.
-                let runs = runs || (fleet.level() < 3 && world.raises_level);
+                // Below level 3, a deadline is a fixed time, which later levels keep. A snapshot from
+                // such a level brings that time back.
+                let is_old = fleet.level() < 3 || world.now <= world.old_snapshot_until;
+                let runs = runs || (is_old && world.raises_level);
                 // Level 1 gives the drain for a fault an hour, whatever the configuration says.
                 let is_fixed = reason == Reason::Fault && !fleet.has_operations();
                 let limit = if is_fixed { limit.min(HOUR) } else { limit };
@@ -134,7 +137,7 @@ impl Oracle {
         let drain = drain.filter(|_| act == Act::Evict || machine.is_given_up);
         let is_lost = match world.setup.workloads {
             // A webhook is asked only about nodes.
-            Workloads::Webhook if history.is_none_or(|one| one.has_node) => false,
+            Workloads::Webhook if history.is_none() || machine.has_node => false,
             Workloads::Absent | Workloads::Webhook => has_passed(machine.heartbeat_at + LOST),
             Workloads::Scheduler => has_passed(machine.reachable_at + LOST),
         };
@@ -199,6 +202,11 @@ impl Oracle {
         // Each command and each operation begins a wait of its own.
         let (id, at) =
             (operation.map(|one| one.id).unwrap_or_default(), drain.map_or(0, |one| one.at));
+        // So does the start of an operation's drain, which a pause can delay.
+        let draining = node.operation().filter(|one| one.step() == Some(Step::Drain));
+        let at = at.max(draining.and_then(|one| one.started_at).map_or(0, LogTime::as_ms));
+        // At level 2, an older drain becomes maintenance "from the time of the rise" (docs/upgrade.md).
+        let at = if fleet.has_operations() { at.max(self.below_level_2_at) } else { at };
         let message =
             || format!("{} has waited for its job without an alert ({id} {at})", machine.id);
         is_silent.then(|| (Invariant::WaitsAreAlerted, message()))

@@ -184,6 +184,7 @@ impl Oracle {
             // A machine stops being an orphan once Navarch has adopted it as an instance.
             machine.is_orphan = machine.is_orphan
                 && fleet.find_instance(&machine.id).is_none_or(|instance| !instance.is_live());
+            machine.has_node = fleet.node(&machine.id).is_some();
             if status(machine, fleet) == NodeStatus::Active && machine.has_live_agent(now) {
                 self.active_at.insert(machine.number, now);
                 machine.request.take_if(|request| request.at + 5 * MINUTE < now);

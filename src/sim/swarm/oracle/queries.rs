@@ -37,7 +37,7 @@ pub(super) fn is_stopped(world: &World, fleet: &FleetState, pool: usize) -> bool
 /// no pool: "Nodes without a configured pool get the lowest mode of all external pools"
 /// (docs/existing-fleet.md).
 fn limiting_pools(machine: &Machine, world: &World) -> impl Iterator<Item = usize> {
-    let has_no_pool = machine.is_orphan && machine.first_registered_at.is_some();
+    let has_no_pool = machine.is_orphan && machine.has_node;
     (0..world.pools.len()).filter(move |pool| {
         *pool == machine.pool || (has_no_pool && world.setup.pools[*pool].external.is_some())
     })

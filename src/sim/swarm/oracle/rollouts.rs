@@ -88,8 +88,12 @@ fn availability(world: &World, fleet: &FleetState, pool: usize, size: usize) -> 
     // An orphan's node belongs to no pool.
     let nodes: Vec<(usize, &Node)> = nodes.filter(|(_, node)| node.pool.is_some()).collect();
     let members = nodes.iter().filter(|(number, _)| !world.machines[*number].is_orphan);
-    let registered = members.filter(|(_, node)| node.instance_id.is_some()).count();
-    let size = size.max(registered).min(wanted(world, fleet, pool));
+    let instances: Vec<_> = members.filter_map(|(_, node)| fleet.instance_of(node)).collect();
+    let registered = instances.len();
+    // A replacement that runs beside the old machine does not make the pool larger.
+    let replacements = instances.iter().filter_map(|old| old.replaced_by.as_ref());
+    let pairs = replacements.filter(|id| instances.iter().any(|new| new.id == **id)).count();
+    let size = size.max(registered - pairs).min(wanted(world, fleet, pool));
     let is_out = |node: &Node| node.status() != NodeStatus::Active && node.spare_since.is_none();
     // A draining machine and its replacement are one position in the pool.
     let is_doubled = |node: &Node| {

@@ -127,7 +127,8 @@ fn quarantined(world: &World, fleet: &FleetState) -> impl Iterator<Item = Findin
         let (id, _) = uuid.strip_prefix("GPU-")?.rsplit_once('-')?;
         let machine = world.machines.iter().find(|machine| machine.id == id)?;
         let message = format!("{uuid} is quarantined, although {id} never had a hardware fault");
-        (machine.faulty_at == 0).then_some((Invariant::QuarantineNeedsFault, message))
+        let is_wrong = machine.faulty_at == 0 && !machine.has_forgotten_work;
+        is_wrong.then_some((Invariant::QuarantineNeedsFault, message))
     })
 }
 
@@ -217,6 +218,13 @@ fn has_stale_fault(machine: &Machine, fleet: &FleetState) -> bool {
     machine.is_fixed_unseen && status(machine, fleet) == NodeStatus::Unhealthy
 }
 
+/// Returns whether the machine counts as one that "has only disappeared from the scheduler", because
+/// it is adopted (docs/workload-system.md). Navarch then raises an alert.
+fn seems_to_have_left(machine: &Machine, world: &World, fleet: &FleetState) -> bool {
+    world.join_defect(machine) == Some(Defect::NeverJoins)
+        && fleet.find_instance(&machine.id).is_some_and(|instance| instance.adopted)
+}
+
 fn is_unused(machine: &Machine, world: &World, fleet: &FleetState) -> Option<Finding> {
     let is_idle = machine.is_sound(world.now) && machine.job.is_none();
     // With more than three orphans, Navarch may wait for an operator to approve their termination
@@ -230,6 +238,7 @@ fn is_unused(machine: &Machine, world: &World, fleet: &FleetState) -> Option<Fin
         && (machine.is_orphan || !world.accepts_work(machine, fleet))
         && !awaits_operator(machine, world)
         && !awaits_resume(machine, world, fleet)
+        && !seems_to_have_left(machine, world, fleet)
         && !is_interrupted(machine, world.now)
         && !is_stopped(world, fleet, machine.pool)
         && fleet.node(&machine.id).is_none_or(|node| node.spare_since.is_none());
@@ -249,8 +258,10 @@ fn is_kept_idle(machine: &Machine, world: &World, fleet: &FleetState) -> Option<
     // also cover for a machine that is faulty or that an operator has taken out of service.
     let has_spares = world.setup.pools[machine.pool].spares > 0;
     let is_covered = |one: &Machine| {
-        (one.job.is_some() && !world.accepts_work(one, fleet))
-            || (has_spares && (one.hold.is_some() || !one.faults.is_empty()))
+        // "After a restore, it keeps an extra machine" for a silent one (docs/limits.md).
+        (one.hold.is_some() && !one.has_live_agent(world.now) && fleet.restored_ms() > 0)
+            || (one.job.is_some() && !world.accepts_work(one, fleet))
+            || (has_spares && (one.hold.is_some() || one.awaits_reboot || !one.faults.is_empty()))
     };
     let is_idle =
         |one: &Machine| !one.is_orphan && one.job.is_none() && world.accepts_work(one, fleet);
@@ -325,6 +336,7 @@ fn is_short(world: &World, fleet: &FleetState, pool: usize) -> Option<Finding> {
         awaits_operator(machine, world)
             || fleet.open_commands_of(&machine.id).next().is_some()
             || has_stale_fault(machine, fleet)
+            || seems_to_have_left(machine, world, fleet)
             || is_in_turn(machine, fleet)
             || if is_broken { is_kept } else { world.accepts_work(machine, fleet) }
     };

@@ -2,7 +2,9 @@
 
 use navarch_fleet::FleetState;
 
-use super::{Finding, Invariant, Oracle, queries::above_minimum, states::follows_queue};
+use super::{
+    Finding, Invariant, Oracle, queries::above_minimum, rollouts::is_in_turn, states::follows_queue,
+};
 use crate::swarm::{
     setup::pool_name,
     time::{MINUTE, START},
@@ -54,7 +56,11 @@ fn unused(world: &World, fleet: &FleetState, pool: usize) -> usize {
     };
     let billed = || world.members(pool).filter(is_billed);
     let surplus = billed().count().saturating_sub(world.setup.pools[pool].min_nodes as usize);
-    billed().filter(|one| one.jobs == 0).count().min(surplus).min(above_minimum(world, pool))
+    // The target includes "nodes that run jobs" (docs/scaling.md), so one that a rollout drains gets
+    // its replacement whether or not a job waits.
+    let leaving = world.members(pool).filter(|one| one.job.is_some() && is_in_turn(one, fleet));
+    let unused = billed().filter(|one| one.jobs == 0).count().saturating_sub(leaving.count());
+    unused.min(surplus).min(above_minimum(world, pool))
 }
 
 /// Returns the machine time that the attempts for a job may have cost by now. Their delays double,

@@ -2318,3 +2318,293 @@ events: [
   {at: 1015, target: 0, command: {kind: raise-level}},
   {at: 1015, target: 0, command: {kind: raise-level}},
   ]
+---
+seed: 129601821
+level: 1
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 3, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: reactive, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 1243, target: 5, fault: {kind: notice, notice: reboot, lead: 6000, withdrawn_after: 180}},
+  {at: 1363, target: 5, command: {kind: scheduler-cordon, lasts: 4800, work: driver-upgrade}},
+  {at: 2353, target: 0, command: {kind: raise-level}},
+  {at: 2353, target: 0, command: {kind: raise-level}},
+  ]
+---
+seed: 129601803
+level: 3
+duration: 14400
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 5, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: manual, selects: false}}, {min_nodes: 4, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}]}
+events: [
+  {at: 2580, target: 31, fault: {kind: owner-scales, by: 1, announces: false}},
+  {at: 2590, target: 31, fault: {kind: notice, notice: reboot, lead: 6000, withdrawn_after: null}},
+  {at: 3282, target: 24, fault: {kind: dead-agent, lasts: null}},
+  ]
+---
+seed: 129602089
+level: 3
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 1, nodes: 10, max_nodes: 11, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: manual, selects: false}}, {min_nodes: 2, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot, repair-host], preflight: burn-in, reserved: true, autoscaling: reactive, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}], site: {boot_minutes: 5, zones: [0, 7, 42], falls_back: true}}
+events: [
+  {at: 4074, target: 18, fault: {kind: xid, code: 119, fixed_by: repair-host}},
+  {at: 4434, target: 18, fault: {kind: notice, notice: reboot, lead: 6000, withdrawn_after: null}},
+  ]
+---
+seed: 129602143
+level: 3
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 4, nodes: 7, max_nodes: 9, spares: 0, auto_replace: false, repairs: [], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}]}
+events: [
+  {at: 3158, target: 11, command: {kind: set-spares, spares: 1}},
+  {at: 3342, target: 12, command: {kind: rollout, action: replace, max_unavailable: 4, max_surge: null, deadline: null}},
+  {at: 4574, target: 35, command: {kind: set-spares, spares: 2}},
+  {at: 4632, target: 15, fault: {kind: launch-refusals, error: capacity, lasts: 600}},
+  ]
+---
+seed: 200261
+level: 3
+duration: 6000
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 2, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}, {min_nodes: 2, nodes: 5, max_nodes: 9, spares: 2, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 25, zones: [2, 5, 33], falls_back: false}, rack_size: 5}
+events: [
+  {at: 2526, target: 5, command: {kind: rollout, action: flawed-upgrade, max_unavailable: 4, max_surge: null, deadline: 300}},
+  {at: 2706, target: 5, command: {kind: toggle-auto-replace}},
+  {at: 2731, target: 28, command: {kind: restore, age: 780}},
+  ]
+---
+seed: 200339
+level: 1
+duration: 14400
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 4, nodes: 8, max_nodes: 12, spares: 2, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
+events: [
+  {at: 640, target: 0, command: {kind: pause, lasts: 300}},
+  {at: 1221, target: 2, fault: {kind: dark-rack, lasts: 4800}},
+  {at: 2221, target: 0, command: {kind: raise-level}},
+  {at: 2221, target: 0, command: {kind: raise-level}},
+  ]
+---
+seed: 200412
+level: 1
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 10, nodes: 10, max_nodes: 13, spares: 1, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 2459, target: 20, command: {kind: drain, lasts: 2700, deadline: 3600}},
+  {at: 2819, target: 20, command: {kind: drain, lasts: 4800, deadline: null}},
+  {at: 5510, target: 0, command: {kind: raise-level}},
+  {at: 5510, target: 0, command: {kind: raise-level}},
+  ]
+---
+seed: 200423
+level: 3
+duration: 57600
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 0, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}], site: {boot_minutes: 2, zones: [2, 2], falls_back: false}, rack_size: 5}
+events: [
+  {at: 1688, target: 1, fault: {kind: gang, nodes: 3, lasts: 57600, returns_every: null}},
+  {at: 1694, target: 0, fault: {kind: jobs, count: 3}},
+  {at: 2711, target: 1, fault: {kind: jobs, count: 2}},
+  {at: 3750, target: 0, fault: {kind: gang, nodes: 3, lasts: 57600, returns_every: null}},
+  {at: 5161, target: 16, command: {kind: rollout, action: replace, max_unavailable: 2, max_surge: null, deadline: null}},
+  {at: 5325, target: 17, fault: {kind: endless-job}},
+  {at: 5333, target: 19, fault: {kind: endless-job}},
+  ]
+---
+seed: 200796
+level: 3
+duration: 14400
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 1, nodes: 10, max_nodes: 11, spares: 0, auto_replace: true, repairs: [reboot, repair-host], preflight: burn-in, reserved: false, autoscaling: scheduled, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 1212, target: 26, fault: {kind: failing-check, lasts: 300, fixed_by: reboot}},
+  {at: 1389, target: 26, command: {kind: uncordon}},
+  {at: 1969, target: 17, fault: {kind: failing-check, lasts: null, fixed_by: reboot}},
+  ]
+---
+seed: 200933
+level: 3
+duration: 14400
+setup: {workloads: absent, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 4, nodes: 8, max_nodes: 10, spares: 2, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null, external: {mode: cordon, replace: manual, selects: false}}, {min_nodes: 8, nodes: 8, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}], site: {boot_minutes: 25, zones: [0, 9, 9], falls_back: true}, rack_size: 8}
+events: [
+  {at: 2710, target: 5, fault: {kind: orphan, has_agent: true}},
+  {at: 4118, target: 18, fault: {kind: dark-rack, lasts: 4800}},
+  ]
+---
+seed: 201394
+level: 3
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 15, nodes: 15, max_nodes: 16, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: label, selects: false}}, {min_nodes: 1, nodes: 16, max_nodes: 18, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 4453, target: 37, fault: {kind: failing-check, lasts: 300, fixed_by: repair-host}},
+  {at: 4513, target: 37, fault: {kind: stray-job, lasts: 4800, listed_after: 120}},
+  ]
+---
+seed: 201429
+level: 3
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 3, nodes: 6, max_nodes: 6, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400, external: {mode: cordon, replace: label, selects: true}}], site: {boot_minutes: 16, zones: [0, 3, 3], falls_back: false}}
+events: [
+  {at: 832, target: 19, fault: {kind: scheduler-outage, lasts: 960}},
+  {at: 1342, target: 19, fault: {kind: owner-scales, by: -1, announces: false}},
+  ]
+---
+seed: 201444
+level: 3
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 0, nodes: 4, max_nodes: 6, spares: 2, auto_replace: true, repairs: [reboot, repair-host], preflight: null, reserved: true, autoscaling: demand, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 4, max_nodes: 4, spares: 0, auto_replace: false, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 2753, target: 7, fault: {kind: unplaceable-jobs, count: 3, lasts: 10800, is_evident: false}},
+  {at: 3014, target: 18, command: {kind: terminate, deadline: 3600}},
+  {at: 3183, target: 2, fault: {kind: unplaceable-jobs, count: 4, lasts: 10800, is_evident: false}},
+  {at: 3496, target: 37, fault: {kind: unplaceable-jobs, count: 4, lasts: 10800, is_evident: false}},
+  {at: 5714, target: 26, command: {kind: rollout, action: upgrade, max_unavailable: 2, max_surge: null, deadline: null}},
+  {at: 5890, target: 25, fault: {kind: failing-check, lasts: 300, fixed_by: reboot}},
+  {at: 5900, target: 25, command: {kind: restore, age: 1140}},
+  ]
+---
+seed: 201463
+level: 1
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: false, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 2, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 5, max_nodes: 7, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 600}]}
+events: [
+  {at: 600, target: 0, command: {kind: restore, age: 240}},
+  {at: 810, target: 0, fault: {kind: orphan, has_agent: true}},
+  {at: 1170, target: 0, command: {kind: raise-level}},
+  {at: 1170, target: 0, command: {kind: raise-level}},
+  ]
+---
+seed: 201556
+level: 3
+duration: 57600
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 1, nodes: 3, max_nodes: 5, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 5, max_nodes: 9, spares: 2, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}], site: {boot_minutes: 5, zones: [2, 2], falls_back: false, single_zone: true}}
+events: [
+  {at: 4264, target: 38, fault: {kind: vanish}},
+  {at: 4503, target: 27, fault: {kind: bad-launches, defect: never-joins, count: 1}},
+  {at: 5808, target: 38, command: {kind: restore, age: 540}},
+  ]
+---
+seed: 201563
+level: 3
+duration: 14400
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 1, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reboot], preflight: misspelled, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: cordon, replace: manual, selects: false}}], rack_size: 5}
+events: [
+  {at: 6209, target: 10, command: {kind: set-mode, mode: observe}},
+  {at: 6211, target: 11, fault: {kind: leader-change}},
+  ]
+---
+seed: 201978
+level: 1
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 1, nodes: 7, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 1721, target: 2, fault: {kind: xid, code: 54, fixed_by: repair-host}},
+  {at: 2453, target: 18, command: {kind: pause, lasts: 1200}},
+  {at: 3004, target: 21, command: {kind: restore, age: 1020}},
+  {at: 3616, target: 0, command: {kind: raise-level}},
+  {at: 3616, target: 0, command: {kind: raise-level}},
+  ]
+---
+seed: 400181
+level: 3
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 2, nodes: 4, max_nodes: 4, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 2, nodes: 4, max_nodes: 6, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 16, zones: [0, 4, 24], falls_back: true}, rack_size: 4}
+events: [
+  {at: 0, target: 0, fault: {kind: jobs, count: 8}},
+  {at: 0, target: 1, fault: {kind: jobs, count: 8}},
+  {at: 1995, target: 19, fault: {kind: stray-job, lasts: null, listed_after: null}},
+  {at: 2073, target: 34, fault: {kind: jobs, count: 4}},
+  {at: 2186, target: 27, command: {kind: set-drain-deadline, deadline: 5400}},
+  {at: 3398, target: 15, fault: {kind: xid, code: 79, fixed_by: repair-host}},
+  {at: 3724, target: 29, fault: {kind: dark-rack, lasts: 4800}},
+  ]
+---
+seed: 400192
+level: 3
+duration: 14400
+setup: {workloads: webhook, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 5, nodes: 5, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}, {min_nodes: 1, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}]}
+events: [
+  {at: 1327, target: 27, fault: {kind: xid, code: 54, fixed_by: repair-host}},
+  {at: 3641, target: 25, command: {kind: restore, age: 960}},
+  ]
+---
+seed: 400512
+level: 1
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 1, nodes: 28, max_nodes: 28, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: reactive, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 1729, target: 16, fault: {kind: full-disk, lasts: 1800}},
+  {at: 1729, target: 16, command: {kind: repair, action: reboot}},
+  {at: 4065, target: 26, command: {kind: scale, by: -2}},
+  {at: 5676, target: 0, command: {kind: raise-level}},
+  {at: 5676, target: 0, command: {kind: raise-level}},
+  ]
+---
+seed: 202233
+level: 1
+duration: 14400
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 9, nodes: 9, max_nodes: 10, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: 600}]}
+events: [
+  {at: 610, target: 0, fault: {kind: dead-agent, lasts: null}},
+  {at: 1474, target: 7, fault: {kind: dead-agent, lasts: null}},
+  {at: 3087, target: 0, command: {kind: raise-level}},
+  {at: 3087, target: 0, command: {kind: raise-level}},
+  ]
+---
+seed: 202293
+level: 3
+duration: 57600
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: true, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 0, nodes: 13, max_nodes: 15, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 0, nodes: 5, max_nodes: 7, spares: 2, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 16, zones: [3, 12], falls_back: false, single_zone: true}}
+events: [
+  {at: 1242, target: 24, fault: {kind: notice, notice: reclaim, lead: 120, withdrawn_after: null}},
+  {at: 2349, target: 1, fault: {kind: gang, nodes: 3, lasts: 57600, returns_every: 1140}},
+  {at: 4671, target: 1, fault: {kind: jobs, count: 3}},
+  {at: 5541, target: 1, fault: {kind: gang, nodes: 5, lasts: 57600, returns_every: null}},
+  ]
+---
+seed: 202349
+level: 3
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 4, nodes: 7, max_nodes: 11, spares: 2, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [0, 4, 27], falls_back: false}, rack_size: 4}
+events: [
+  {at: 3366, target: 39, command: {kind: repair, action: replace}},
+  {at: 3496, target: 39, command: {kind: pause-fleet, lasts: 2700, expires: false}},
+  {at: 3817, target: 3, fault: {kind: dead-machine, fixed_by: replace}},
+  {at: 5445, target: 35, fault: {kind: dead-machine, fixed_by: reboot}},
+  {at: 5815, target: 35, fault: {kind: dead-machine, fixed_by: reboot}},
+  {at: 6472, target: 9, fault: {kind: dark-rack, lasts: 4800}},
+  {at: 6892, target: 14, fault: {kind: dead-machine, fixed_by: reboot}},
+  {at: 6992, target: 9, fault: {kind: dead-machine, fixed_by: replace}},
+  {at: 7112, target: 9, command: {kind: repair, action: reboot}},
+  ]
+---
+seed: 202382
+level: 3
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 0, nodes: 4, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}, {min_nodes: 0, nodes: 5, max_nodes: 8, spares: 1, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
+events: [
+  {at: 0, target: 0, fault: {kind: jobs, count: 8}},
+  {at: 0, target: 1, fault: {kind: jobs, count: 10}},
+  {at: 1216, target: 36, fault: {kind: partition, lasts: 120}},
+  {at: 1293, target: 3, command: {kind: repeat-drain, deadline: 5400}},
+  {at: 1445, target: 8, fault: {kind: vanish}},
+  {at: 4542, target: 28, fault: {kind: bad-launches, defect: is-rejected, count: 2}},
+  {at: 4542, target: 28, fault: {kind: unplaceable-jobs, count: 2, lasts: 10800, is_evident: false}},
+  {at: 4951, target: 34, command: {kind: cordon, lasts: 4800, work: firmware-update}},
+  {at: 5026, target: 19, command: {kind: restore, age: 120}},
+  ]
+---
+seed: 202400
+level: 3
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 1, nodes: 7, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: label, selects: true}}], rack_size: 8}
+events: [
+  {at: 610, target: 0, command: {kind: restore, age: 840}},
+  {at: 970, target: 0, fault: {kind: xid, code: 119, fixed_by: reset-gpu}},
+  ]
+---
+seed: 202773
+level: 1
+duration: 14400
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 4, nodes: 4, max_nodes: 7, spares: 1, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 5400}, {min_nodes: 1, nodes: 5, max_nodes: 7, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 3865, target: 39, command: {kind: scale, by: -1}},
+  {at: 3870, target: 39, command: {kind: pause, lasts: 4800}},
+  {at: 6029, target: 10, fault: {kind: stray-job, lasts: 4800, listed_after: 0}},
+  {at: 6086, target: 0, command: {kind: raise-level}},
+  {at: 6086, target: 0, command: {kind: raise-level}},
+  ]

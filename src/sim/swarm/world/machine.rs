@@ -44,6 +44,8 @@ pub(crate) struct Machine {
     pub(crate) disk_full_until: u64,
     pub(crate) is_registered: bool,
     pub(crate) first_registered_at: Option<u64>,
+    /// Whether Navarch listed a node for the machine at the last check.
+    pub(crate) has_node: bool,
     pub(crate) reported_at: u64,
     /// Whether the next health report is sent without waiting for the interval.
     pub(crate) has_news: bool,
@@ -84,6 +86,9 @@ pub(crate) struct Machine {
     pub(crate) attempts_not_run: u32,
     /// Whether a restore left Navarch with an outdated record of its actions on the machine.
     pub(crate) has_stale_record: bool,
+    /// Whether a restore made Navarch forget the maintenance or the rollout that has unloaded the
+    /// driver. That "counts as a hardware fault" (docs/runbook.md, "Adopt mode").
+    pub(crate) has_forgotten_work: bool,
     /// Whether the machine had an interruption notice when the feature level was raised, and its
     /// agent has been silent since. Such a notice stays in force: feature level 1 gives it no
     /// expiry, and only the agent can report its end.
@@ -130,6 +135,8 @@ pub(crate) struct Notice {
     pub(crate) ends_at: u64,
     pub(crate) has_begun: bool,
     pub(crate) reported_at: Option<u64>,
+    /// Whether the running agent has sent the notice. An agent that starts again repeats it.
+    pub(crate) is_sent: bool,
     /// When an agent reported that the cloud's interruption notice had ended.
     pub(crate) end_reported_at: Option<u64>,
     pub(crate) is_overridden: bool,
@@ -265,10 +272,17 @@ impl Machine {
         if std::mem::take(&mut self.awaits_reboot) {
             self.driver_unloaded_until = 0;
         }
-        (self.job, self.task, self.is_registered) = (None, None, false);
+        self.job = None;
+        self.stop_agent();
         if self.defect != Some(Defect::NoAgent) {
             self.agent_dead_until = 0;
         }
+    }
+
+    /// Discards what the agent has in memory.
+    pub(crate) fn stop_agent(&mut self) {
+        (self.task, self.is_registered) = (None, false);
+        self.notices.iter_mut().for_each(|notice| notice.is_sent = false);
     }
 
     /// Simulates a reboot by the cloud or an operator, which Navarch did not request.

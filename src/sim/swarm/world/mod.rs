@@ -57,6 +57,8 @@ pub(crate) struct World {
     pub(crate) webhook_down_until: u64,
     /// Whether the scenario raises the feature level.
     pub(crate) raises_level: bool,
+    /// When a snapshot from below feature level 3 is restored.
+    pub(crate) old_snapshot_until: u64,
     /// What Navarch has done to machines since the invariants were last checked.
     pub(crate) disruptions: Vec<Disruption>,
 }
@@ -144,6 +146,7 @@ impl SharedWorld {
             scheduler_down_until: 0,
             webhook_down_until: 0,
             raises_level: false,
+            old_snapshot_until: 0,
             disruptions: Vec::new(),
         })))
     }

@@ -18,6 +18,8 @@ pub(crate) struct Custody {
     pub(crate) owner: Option<Owner>,
     /// When the owner terminates the machine.
     pub(crate) removal_at: Option<u64>,
+    /// Whether a responding scheduler has listed the machine while it had a node.
+    pub(crate) was_listed: bool,
     /// When the owner repairs the machine.
     pub(crate) repair_at: Option<u64>,
     /// The key of the last hand-over.
@@ -77,6 +79,9 @@ impl World {
                 machine.reboot(now + 3 * MINUTE, Remedy::Replace);
             }
             machine.is_removed_from_scheduler |= machine.terminated_at.is_some();
+            machine.custody.was_listed |= machine.has_node
+                && !machine.is_removed_from_scheduler
+                && self.scheduler_down_until <= now;
             // Where Navarch may not repair, it takes a reboot for the repair of an XID.
             let is_watched = self.setup.mode(machine.pool) != Mode::Repair;
             for fault in machine.faults.iter_mut().filter(|one| is_watched && one.xid.is_some()) {

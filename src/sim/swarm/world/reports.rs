@@ -73,18 +73,20 @@ impl Machine {
 
     /// Returns whether the agent has yet to report a fault, or a new or ended interruption notice.
     pub(crate) fn has_unreported(&self, now: u64) -> bool {
-        let has_changed = |notice: &Notice| match notice.reported_at {
-            None => notice.is_active(now),
-            Some(_) => {
-                !self.has_old_agent && !notice.is_active(now) && notice.end_reported_at.is_none()
+        let has_changed = |notice: &Notice| match notice.is_active(now) {
+            true => !notice.is_sent,
+            false => {
+                !self.has_old_agent
+                    && notice.reported_at.is_some()
+                    && notice.end_reported_at.is_none()
             }
         };
         self.faults.iter().any(|fault| fault.reported_at.is_none())
             || self.notices.iter().any(has_changed)
     }
 
-    /// Builds a health report. XIDs and interruption notices are events, which are sent once. An
-    /// agent newer than release 0.2.0 also lists all current notices.
+    /// Builds a health report. XIDs and interruption notices are events, which an agent
+    /// sends once. An agent newer than release 0.2.0 also lists all current notices.
     pub(crate) fn report(&mut self, now: u64, is_level_2: bool) -> ReportHealthRequest {
         let checks_machine = is_level_2 && !self.has_old_agent && self.number % 2 == 1;
         let mut results = if checks_machine { self.machine_checks(now) } else { Vec::new() };
@@ -115,8 +117,8 @@ impl Machine {
         for notice in &mut self.notices {
             if notice.is_active(now) {
                 notices.push(notice.event(self.has_old_agent));
-                if notice.reported_at.is_none() {
-                    notice.reported_at = Some(now);
+                if !std::mem::replace(&mut notice.is_sent, true) {
+                    notice.reported_at.get_or_insert(now);
                     events.push(notice.event(self.has_old_agent));
                 }
             } else if !self.has_old_agent {

@@ -1,0 +1,75 @@
+use navarch_fleet::{GPU_PROCESSES_LABEL, InstanceState, LogTime};
+use navarch_proto::{
+    api::{GpuProcesses, HealthStatus::Unhealthy, NodeStatus},
+    fleet::Observation,
+};
+
+use crate::testing::fixture::{Fixture, HOUR, NODE, check};
+
+async fn report_processes(fleet: &mut Fixture, in_use: bool) {
+    let (number, now) = (fleet.world.number(NODE), LogTime::from_ms(fleet.world.now_ms()));
+    let processes = GpuProcesses { in_use, ..Default::default() };
+    fleet.world.liveness.witnesses().record_processes(number, processes, now);
+    fleet.run(1).await;
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn replacement_for_a_withdrawn_notice_does_not_keep_the_repair_of_a_cleared_fault_going() {
+    let mut fleet = Fixture::new().await;
+    let notice = fleet.notice(10 * HOUR);
+    fleet.report(NODE, vec![notice.clone()]).await;
+    assert!(fleet.world.instance("i1").is_being_replaced());
+    for _ in 0..2 {
+        fleet.report(NODE, vec![notice.clone(), check(Unhealthy)]).await;
+    }
+    assert!(fleet.progress(NODE).starts_with("fault "), "{}", fleet.progress(NODE));
+    fleet.report(NODE, vec![]).await;
+    assert_eq!((fleet.progress(NODE), fleet.status(NODE)), ("none".to_owned(), NodeStatus::Active));
+    assert!(!fleet.world.instance("i1").is_being_replaced());
+    assert_eq!(fleet.instance_state(NODE), InstanceState::Running);
+}
+
+#[rstest::rstest]
+#[case::cleared(false, true, "none")]
+#[case::still_faulty(true, true, "fault reset-gpu running")]
+#[case::no_job(false, false, "fault reset-gpu running")]
+#[tokio::test(flavor = "current_thread")]
+async fn reset_is_canceled_before_its_agent_ends_a_job_for_a_fault_that_has_cleared(
+    #[case] is_faulty: bool,
+    #[case] is_busy: bool,
+    #[case] expected: &str,
+) {
+    let mut fleet = Fixture::new().await;
+    fleet.register_with(&[("pool", "a"), (GPU_PROCESSES_LABEL, "true")], NODE, "boot-1");
+    let fault = Observation { repair: "reset-gpu".to_owned(), ..check(Unhealthy) };
+    for _ in 0..2 {
+        fleet.report(NODE, vec![fault.clone()]).await;
+    }
+    report_processes(&mut fleet, false).await;
+    fleet.finish_drain(NODE).await;
+    report_processes(&mut fleet, false).await;
+    assert_eq!(fleet.progress(NODE), "fault reset-gpu running");
+    fleet.report(NODE, is_faulty.then_some(fault).into_iter().collect()).await;
+    fleet.run(HOUR - 300).await;
+    report_processes(&mut fleet, is_busy).await;
+    assert_eq!(fleet.progress(NODE), "fault reset-gpu running");
+    fleet.run(200).await;
+    report_processes(&mut fleet, is_busy).await;
+    assert_eq!(fleet.progress(NODE), expected);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn lost_node_whose_operation_began_at_level_2_waits_for_its_jobs_only_until_a_deadline() {
+    let mut fleet = Fixture::at_level(2, |pool| pool.repair = vec!["replace".to_owned()]).await;
+    fleet.register_with(&[("pool", "a"), (GPU_PROCESSES_LABEL, "true")], NODE, "boot-1");
+    report_processes(&mut fleet, true).await;
+    fleet.lose(NODE).await;
+    assert_eq!(fleet.requested().len(), 1);
+    fleet.world.raise_level_to(3);
+    fleet.run(1).await;
+    fleet.boot_requested().await;
+    assert_eq!(fleet.progress(NODE), "unreachable drain running");
+    assert_eq!(fleet.requested(), [""; 0], "the first replacement is kept");
+    fleet.run(HOUR / 4 + 1).await;
+    assert_eq!(fleet.instance_state(NODE), InstanceState::Failed);
+}
