@@ -51,7 +51,7 @@ impl TerminateArguments {
         }
         level::require(1, "terminating an instance manually", invocation).await?;
         let instances = self.read(invocation).await?;
-        if let Some(Suspension { cause, end }) = Suspension::read(invocation).await {
+        if let Some(Suspension { cause, end, .. }) = Suspension::read(invocation).await {
             let why = format!("cannot terminate instances: {cause}");
             return Err(Failure::refused(why).help(format!("no node was drained; {end}")));
         }

@@ -12,6 +12,8 @@ pub(crate) struct Suspension {
     pub(crate) cause: &'static str,
     /// What the operator can do about the suspension.
     pub(crate) end: &'static str,
+    /// What a webhook still gets.
+    webhook: &'static str,
 }
 
 impl Suspension {
@@ -27,11 +29,13 @@ impl Suspension {
             return Some(Self {
                 cause,
                 end: "send the command to the restored replica group with --server",
+                webhook: "A webhook may still be called",
             });
         }
         status.adopt_mode.as_ref().map(|_| Self {
             cause: "the fleet is in adopt mode after a snapshot restore",
             end: "`navarch snapshot end-adoption` ends that mode",
+            webhook: "A webhook gets cordons and drains now, and uncordons when the mode ends",
         })
     }
 }
@@ -51,11 +55,7 @@ pub(crate) async fn warn(invocation: &Invocation) {
     {
         message(&crate::output::one_line_of(&format!("warning: {}: {}", one.subject, one.text)));
     }
-    if let Some(Suspension { cause, end }) = Suspension::of(&status) {
-        let webhook = match status.superseded.is_empty() {
-            true => "A webhook gets cordons and drains now, and uncordons when the mode ends",
-            false => "A webhook may still be called",
-        };
+    if let Some(Suspension { cause, end, webhook }) = Suspension::of(&status) {
         message(&format!(
             "warning: this change is not applied in Slurm or Kubernetes now, because {cause}; \
              {end}. {webhook}"

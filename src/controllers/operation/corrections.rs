@@ -1,7 +1,9 @@
 //! Ends operations that no longer fit their nodes, where the state machine would let them go on. Its
 //! rules are fixed for each feature level, so the leader makes these corrections.
 
-use navarch_fleet::{Cause, Feature, FleetState, LogTime, Node, Occupancy, Operation, Step};
+use navarch_fleet::{
+    Cause, Feature, FleetState, Instance, LogTime, Node, Occupancy, Operation, Step,
+};
 use navarch_proto::fleet::{CancelOperation, KeepInstance, proposal::Kind};
 
 use crate::scheduler::schedulers::Schedulers;
@@ -23,9 +25,11 @@ pub(super) fn plan(
         }
         Cause::Fault if node.faults().next().is_none() => {
             if !operation.has_done(Step::Drain) {
-                return drop_inherited_replacement(fleet, node, operation).map(Kind::KeepInstance);
+                return drop_inherited_replacement(fleet, node, operation);
             }
-            let would_end_job = wait_ends_at(fleet, operation)? <= now.plus_ms(WITHDRAWAL_MS)
+            let command = fleet.command(operation.command.as_ref()?.as_str())?;
+            let forced_at = command.wait_ends_at().filter(|at| *at > command.issued_at)?;
+            let would_end_job = forced_at <= now.plus_ms(WITHDRAWAL_MS)
                 && matches!(schedulers.observe(fleet, node, now).occupancy, Occupancy::Busy(_));
             would_end_job
                 .then_some("the fault is no longer reported, and the repair would end a job")?
@@ -56,22 +60,19 @@ fn drop_inherited_replacement(
     fleet: &FleetState,
     node: &Node,
     operation: &Operation,
-) -> Option<KeepInstance> {
+) -> Option<Kind> {
     let instance = fleet.instance_of(node).filter(|one| one.is_being_replaced())?;
     let replacement = fleet.instance(instance.replaced_by.as_ref()?.as_str());
-    replacement.is_none_or(|one| one.created_at < operation.created_at).then(|| KeepInstance {
+    replacement.is_none_or(|one| one.created_at < operation.created_at).then(|| keep(instance))
+}
+
+/// Returns the proposal that cancels the replacement of an instance whose node has recovered.
+pub(crate) fn keep(instance: &Instance) -> Kind {
+    Kind::KeepInstance(KeepInstance {
         instance_id: instance.id.to_string(),
         reason: "the instance's node has recovered".to_owned(),
         instance_revision: instance.revision.0,
     })
-}
-
-/// Returns when the agent begins its reset or reboot whatever runs on the node. The agent counts
-/// that time by itself, so it passes even while the operation's deadline is suspended.
-fn wait_ends_at(fleet: &FleetState, operation: &Operation) -> Option<LogTime> {
-    let command = fleet.command(operation.command.as_ref()?.as_str())?;
-    let seconds: u64 = command.parameters.get("idle_seconds")?.parse().ok()?;
-    (seconds > 0).then(|| command.issued_at.plus_ms(seconds.saturating_mul(1_000)))
 }
 
 #[cfg(test)]

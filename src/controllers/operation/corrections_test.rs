@@ -1,17 +1,10 @@
-use navarch_fleet::{GPU_PROCESSES_LABEL, InstanceState, LogTime};
+use navarch_fleet::{GPU_PROCESSES_LABEL, InstanceState};
 use navarch_proto::{
-    api::{GpuProcesses, HealthStatus::Unhealthy, NodeStatus},
+    api::{HealthStatus::Unhealthy, NodeStatus},
     fleet::Observation,
 };
 
 use crate::testing::fixture::{Fixture, HOUR, NODE, check};
-
-async fn report_processes(fleet: &mut Fixture, in_use: bool) {
-    let (number, now) = (fleet.world.number(NODE), LogTime::from_ms(fleet.world.now_ms()));
-    let processes = GpuProcesses { in_use, ..Default::default() };
-    fleet.world.liveness.witnesses().record_processes(number, processes, now);
-    fleet.run(1).await;
-}
 
 #[tokio::test(flavor = "current_thread")]
 async fn replacement_for_a_withdrawn_notice_does_not_keep_the_repair_of_a_cleared_fault_going() {
@@ -45,16 +38,16 @@ async fn reset_is_canceled_before_its_agent_ends_a_job_for_a_fault_that_has_clea
     for _ in 0..2 {
         fleet.report(NODE, vec![fault.clone()]).await;
     }
-    report_processes(&mut fleet, false).await;
+    fleet.report_processes(NODE, false).await;
     fleet.finish_drain(NODE).await;
-    report_processes(&mut fleet, false).await;
+    fleet.report_processes(NODE, false).await;
     assert_eq!(fleet.progress(NODE), "fault reset-gpu running");
     fleet.report(NODE, is_faulty.then_some(fault).into_iter().collect()).await;
     fleet.run(HOUR - 300).await;
-    report_processes(&mut fleet, is_busy).await;
+    fleet.report_processes(NODE, is_busy).await;
     assert_eq!(fleet.progress(NODE), "fault reset-gpu running");
     fleet.run(200).await;
-    report_processes(&mut fleet, is_busy).await;
+    fleet.report_processes(NODE, is_busy).await;
     assert_eq!(fleet.progress(NODE), expected);
 }
 
@@ -62,7 +55,7 @@ async fn reset_is_canceled_before_its_agent_ends_a_job_for_a_fault_that_has_clea
 async fn lost_node_whose_operation_began_at_level_2_waits_for_its_jobs_only_until_a_deadline() {
     let mut fleet = Fixture::at_level(2, |pool| pool.repair = vec!["replace".to_owned()]).await;
     fleet.register_with(&[("pool", "a"), (GPU_PROCESSES_LABEL, "true")], NODE, "boot-1");
-    report_processes(&mut fleet, true).await;
+    fleet.report_processes(NODE, true).await;
     fleet.lose(NODE).await;
     assert_eq!(fleet.requested().len(), 1);
     fleet.world.raise_level_to(3);

@@ -15,7 +15,7 @@
 //! | `drain` | follows the progress of drains |
 
 pub(crate) mod controller;
-mod corrections;
+pub(crate) mod corrections;
 pub(crate) mod drain;
 pub(crate) mod hand_overs;
 pub(crate) mod host_repairs;

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use navarch_fleet::{AgentTestimony, GPU_PROCESSES_LABEL, InstanceState, LogTime, Occupancy, Step};
 use navarch_proto::{
-    api::{GpuProcesses, Incident},
+    api::Incident,
     fleet::{
         CancelOperation, CreateOperation, DrainNode, TerminateInstance, Witness, proposal::Kind,
     },
@@ -31,15 +31,8 @@ async fn busy(preflight: &str) -> Fixture {
         missing_instances: MissingInstances::default(),
         schedulers: fleet.schedulers.clone(),
     }));
-    report(&mut fleet, true).await;
+    fleet.report_processes(NODE, true).await;
     fleet
-}
-
-async fn report(fleet: &mut Fixture, in_use: bool) {
-    let (number, now) = (fleet.world.number(NODE), LogTime::from_ms(fleet.world.now_ms()));
-    let processes = GpuProcesses { in_use, ..Default::default() };
-    fleet.world.liveness.witnesses().record_processes(number, processes, now);
-    fleet.run(1).await;
 }
 
 fn incident(fleet: &Fixture, node: &str) -> Incident {
@@ -108,7 +101,7 @@ async fn machine_that_fails_its_preflight_check_is_kept_until_its_gpu_processes_
     let mut fleet = busy("burn-in").await;
     fleet.answer(NODE, "burn-in", "out of memory").await;
     assert_eq!(fleet.instance_state(NODE), InstanceState::Running);
-    report(&mut fleet, false).await;
+    fleet.report_processes(NODE, false).await;
     assert_eq!(fleet.instance_state(NODE), InstanceState::Failed);
 }
 
@@ -151,7 +144,7 @@ fn drain(fleet: &Fixture) {
 async fn terminating() -> Fixture {
     let mut fleet = busy("").await;
     drain(&fleet);
-    report(&mut fleet, false).await;
+    fleet.report_processes(NODE, false).await;
     assert!(may_terminate(&fleet));
     fleet.world.accept(Kind::TerminateInstance(TerminateInstance {
         instance_id: "i1".to_owned(),
@@ -164,26 +157,26 @@ async fn terminating() -> Fixture {
 #[tokio::test(flavor = "current_thread")]
 async fn job_that_delays_a_termination_stays_protected_when_its_agent_falls_silent() {
     let mut fleet = terminating().await;
-    report(&mut fleet, true).await;
+    fleet.report_processes(NODE, true).await;
     assert!(!may_terminate(&fleet));
     fleet.world.advance(600).await;
     assert!(!may_terminate(&fleet), "the agent is silent");
     let problems =
         Waits(fleet.schedulers.clone()).problems(&fleet.world.fleet(), fleet.world.now_ms());
     assert!(problems.iter().any(|one| one.text.ends_with("terminate i1 --force`")), "{problems:?}");
-    report(&mut fleet, false).await;
+    fleet.report_processes(NODE, false).await;
     assert!(may_terminate(&fleet));
 }
 
 #[tokio::test(flavor = "current_thread")]
 async fn restarted_agent_reports_the_end_of_a_job_that_delays_a_termination() {
     let mut fleet = terminating().await;
-    report(&mut fleet, true).await;
+    fleet.report_processes(NODE, true).await;
     assert!(!may_terminate(&fleet));
     fleet.register_with(&[("pool", "a"), (GPU_PROCESSES_LABEL, "true")], NODE, "boot-1");
     assert_eq!(fleet.instance_state(NODE), InstanceState::Terminating);
     assert!(!may_terminate(&fleet));
-    report(&mut fleet, false).await;
+    fleet.report_processes(NODE, false).await;
     assert!(may_terminate(&fleet));
 }
 
@@ -197,7 +190,7 @@ async fn repeated_drain_does_not_delay_a_termination() {
 #[tokio::test(flavor = "current_thread")]
 async fn fault_is_an_incident_while_a_job_delays_the_termination() {
     let mut fleet = terminating().await;
-    report(&mut fleet, true).await;
+    fleet.report_processes(NODE, true).await;
     assert!(!may_terminate(&fleet));
     fleet.event(NODE, xid(79, "reboot", "")).await;
     assert_eq!(incident(&fleet, NODE).class, "hardware");
@@ -211,11 +204,11 @@ async fn incident_counts_the_wait_for_a_job_that_delays_a_replacement() {
     fleet.boot_requested().await;
     for _ in 0..5 {
         fleet.run(5).await;
-        report(&mut fleet, false).await;
+        fleet.report_processes(NODE, false).await;
         may_terminate(&fleet);
     }
     assert_eq!(fleet.progress(NODE), "fault terminate running");
-    report(&mut fleet, true).await;
+    fleet.report_processes(NODE, true).await;
     assert!(!may_terminate(&fleet) && fleet.world.node(NODE).delays_termination());
     let before_ms = incident(&fleet, NODE).job_wait_ms;
     fleet.world.advance(20).await;

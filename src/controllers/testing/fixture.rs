@@ -9,8 +9,8 @@ use navarch_fleet::{
 };
 use navarch_proto::{
     api::{
-        CommandResult, DecidingEvent, GpuInfo, HealthStatus, JobRecord, NodeMetadata, NodeStatus,
-        OperationInfo, RegisterNodeRequest,
+        CommandResult, DecidingEvent, GpuInfo, GpuProcesses, HealthStatus, JobRecord, NodeMetadata,
+        NodeStatus, OperationInfo, RegisterNodeRequest,
     },
     fleet::{
         AcknowledgeCommand, ApplyFleetSpec, CordonNode, DeclareLost, FinishDrain, FleetSpec,
@@ -228,6 +228,14 @@ impl Fixture {
             policy_revision: self.world.fleet().policy_revision(),
             ..verdict
         }));
+        self.run(1).await;
+    }
+
+    /// Sends a heartbeat that says whether the node's GPUs have a process.
+    pub(crate) async fn report_processes(&mut self, node: &str, in_use: bool) {
+        let (number, now) = (self.world.number(node), LogTime::from_ms(self.world.now_ms()));
+        let processes = GpuProcesses { in_use, ..Default::default() };
+        self.world.liveness.witnesses().record_processes(number, processes, now);
         self.run(1).await;
     }
 

@@ -36,6 +36,16 @@ pub struct NodeCommand {
     pub sequence: u64,
 }
 
+impl NodeCommand {
+    /// Returns when the agent stops waiting for idle GPUs, if the command sets such a limit. The agent
+    /// counts that time by itself, so it passes even while the operation's deadline is suspended.
+    #[doc(hidden)]
+    pub fn wait_ends_at(&self) -> Option<LogTime> {
+        let seconds: u64 = self.parameters.get("idle_seconds")?.parse().ok()?;
+        Some(self.issued_at.plus_ms(seconds.saturating_mul(1_000)))
+    }
+}
+
 /// The progress of a node command.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CommandState {

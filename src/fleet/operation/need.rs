@@ -245,7 +245,7 @@ impl FleetState {
 
     /// Plans the sequence of steps for the operation that `need` describes.
     pub(crate) fn steps(&self, node: &Node, need: &Need) -> Vec<Step> {
-        let is_watched = self.supports(Feature::Occupancy) && self.has_agent_witness(node);
+        let is_watched = self.is_watched(node);
         if need.goal == Step::HandOver {
             let awaits_idle = need.rollout.is_some() && !is_watched && node.has_current_agent();
             let first = [Step::Drain].into_iter().chain(awaits_idle.then_some(Step::AwaitIdle));
@@ -275,8 +275,7 @@ impl FleetState {
     /// its agent last reported. A workload scheduler can be queried directly.
     #[doc(hidden)]
     pub fn is_drained_when_lost(&self, node: &Node) -> bool {
-        let is_watched = self.supports(Feature::Occupancy) && self.has_agent_witness(node);
-        self.has_webhook(node) || (is_watched && !self.has_scheduler(node))
+        self.has_webhook(node) || (self.is_watched(node) && !self.has_scheduler(node))
     }
 
     /// Returns the configuration of the node's pool.

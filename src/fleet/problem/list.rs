@@ -89,7 +89,9 @@ impl FleetState {
         let open: BTreeSet<_> = shown(ProblemKind::Breaker).map(|one| one.key.clone()).collect();
         let kept: BTreeSet<_> =
             shown(ProblemKind::AgentLost).map(|one| one.subject.clone()).collect();
-        let stopped: BTreeSet<_> = shown(ProblemKind::Rollout).map(|one| one.key.clone()).collect();
+        let stopped: BTreeMap<_, BTreeSet<_>> = shown(ProblemKind::Rollout)
+            .map(|one| (one.key.clone(), one.nodes.iter().cloned().collect()))
+            .collect();
         let failures = [
             ProblemKind::NoRepair,
             ProblemKind::OperationStopped,
@@ -106,11 +108,12 @@ impl FleetState {
                 let opened = self.breaker(&key).and_then(|breaker| breaker.open_since(now));
                 opened.is_some_and(|at| !self.is_older(one, at))
             });
-            let has_stopped_rollout = node.operator_hold().is_some_and(|hold| {
-                matches!(hold.owner, HoldOwner::Rollout(id) if stopped.contains(&format!("rollout/{id}")))
+            let is_named_by_rollout = node.operator_hold().is_some_and(|hold| {
+                let HoldOwner::Rollout(id) = hold.owner else { return false };
+                stopped.get(&format!("rollout/{id}")).is_some_and(|all| all.contains(&node.id))
             });
             one.is_hidden |= is_part
-                || (one.kind == ProblemKind::NoRepair && has_stopped_rollout)
+                || (one.kind == ProblemKind::NoRepair && is_named_by_rollout)
                 || (one.kind == ProblemKind::NodeLost && kept.contains(&one.subject));
         }
     }

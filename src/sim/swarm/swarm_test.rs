@@ -35,10 +35,20 @@ fn violations(scenarios: impl Iterator<Item = Scenario>) -> Vec<String> {
     failed.collect()
 }
 
+/// Replays every second scenario, so that two cores can share the list.
+fn assert_regressions_pass(first: usize) {
+    let half = documents(REGRESSIONS).skip(first).step_by(2);
+    assert_eq!(violations(half.map(|text| Scenario::from_yaml(text).unwrap())), [""; 0]);
+}
+
 #[test]
-fn scenarios_that_once_failed_violate_no_invariant() {
-    let scenarios = documents(REGRESSIONS).map(|text| Scenario::from_yaml(text).unwrap());
-    assert_eq!(violations(scenarios), [""; 0]);
+fn odd_scenarios_that_once_failed_violate_no_invariant() {
+    assert_regressions_pass(0);
+}
+
+#[test]
+fn even_scenarios_that_once_failed_violate_no_invariant() {
+    assert_regressions_pass(1);
 }
 
 #[test]

@@ -4,9 +4,7 @@ use navarch_fleet::{
     BreakerKey, Drain, FleetState, HOUR_MS, Instance, InstanceState, LogTime, Node, Repair,
     RepairAction, RepairStep, SchedulingState,
 };
-use navarch_proto::fleet::{
-    HoldReplacement, KeepInstance, PoolSpec, RequestInstance, proposal::Kind,
-};
+use navarch_proto::fleet::{HoldReplacement, PoolSpec, RequestInstance, proposal::Kind};
 use navarch_provider::launch::PlacementState;
 
 use super::{
@@ -16,6 +14,7 @@ use super::{
 use crate::{
     breaker::{breaker_check::BreakerCheck, failure_ratios::FEW},
     instance::launch::{launch_planner::LaunchPlanner, shortage::above_target},
+    operation::corrections,
     reasons::truncate_reason,
 };
 
@@ -343,14 +342,7 @@ fn recovered(fleet: &FleetState, spec: &PoolSpec, now_ms: u64) -> Vec<Kind> {
         instance.is_being_replaced()
             && node.is_none_or(|node| assess(fleet, node, now_ms).is_none())
     };
-    let keep = |instance: &Arc<Instance>| {
-        Kind::KeepInstance(KeepInstance {
-            instance_id: instance.id.as_str().to_owned(),
-            reason: "the instance's node has recovered".to_owned(),
-            instance_revision: instance.revision.0,
-        })
-    };
-    fleet.instances_in_pool(&spec.name).filter(well).map(keep).collect()
+    fleet.instances_in_pool(&spec.name).filter(well).map(|one| corrections::keep(one)).collect()
 }
 
 fn in_place_of(case: &ReplacementCandidate<'_>, order: RequestInstance) -> Kind {

@@ -91,9 +91,8 @@ fn left_ms(state: &FleetState, node: &Node, witness: Witness, now: LogTime) -> O
 /// pause stops only the drain's countdown.
 pub(super) fn has_given_up_early(state: &FleetState, node: &Node, command: &NodeCommand) -> bool {
     let now = state.log_time();
-    let seconds = command.parameters.get("idle_seconds").and_then(|text| text.parse::<u64>().ok());
     state.supports(Feature::Occupancy)
-        && seconds.is_some_and(|seconds| command.issued_at.plus_ms(seconds * 1_000) <= now)
+        && command.wait_ends_at().is_some_and(|at| at <= now)
         && left_ms(state, node, Witness::Unspecified, now) >= Some(1_000)
 }
 
@@ -102,7 +101,7 @@ fn details(state: &FleetState, node: &Node, step: Step, witness: Witness, now: L
     let rollout = node.operation().and_then(|operation| state.rollout_of(operation));
     let left_ms = left_ms(state, node, witness, now);
     // An agent that is a witness also waits for processes that start after the leader's decision.
-    let is_watched = state.supports(Feature::Occupancy) && state.has_agent_witness(node);
+    let is_watched = state.is_watched(node);
     // After a rollout has run its update program, the agent may be unable to list GPU processes, so
     // the node is assumed to be still drained. An attempt that only waited does not count.
     let has_run = |one: &Operation| match state.supports(Feature::TypedReasons) {

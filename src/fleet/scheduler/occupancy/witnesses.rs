@@ -2,6 +2,7 @@ use navarch_proto::api::{GpuProcess, GpuProcesses, JobRecord};
 
 use super::{jobs::describe_jobs, removal::JobRule};
 use crate::{
+    compat::feature::Feature,
     node::{model::Node, scheduling_state::SchedulingState},
     operation::model::{Cause, Operation, Step},
     state::FleetState,
@@ -155,6 +156,11 @@ impl FleetState {
     #[doc(hidden)]
     pub fn has_agent_witness(&self, node: &Node) -> bool {
         self.counts_gpu_processes(node) && !self.is_unused(node)
+    }
+
+    /// Returns whether the node has an agent as a witness, and the feature level uses witnesses.
+    pub(crate) fn is_watched(&self, node: &Node) -> bool {
+        self.supports(Feature::Occupancy) && self.has_agent_witness(node)
     }
 
     /// Returns whether the node's agent reports GPU processes, and they count as work. Only a

@@ -62,8 +62,11 @@ impl<'a> Displays<'a> {
         };
         // "A domain's breaker also stands for the wider ones that it explains" (docs/limits.md).
         let is_in_outage = || {
+            let is_of_domain = |one: &Problem| {
+                one.kind == ProblemKind::Breaker && one.subject.starts_with("domain/")
+            };
             self.fleet.stopped_by(node, self.now).is_some()
-                && self.problems().iter().any(|one| one.kind == ProblemKind::Breaker)
+                && self.problems().iter().any(is_of_domain)
         };
         if machine.hold.is_some()
             || has_end
@@ -131,7 +134,10 @@ impl Oracle {
         // A node whose agent already waits to repair it "stays drained when the level rises"
         // (docs/upgrade.md), and "if a process starts, or is first reported, while its agent prepares
         // a reset or a reboot" (docs/limits.md).
-        let seen_at = |job: Job| if machine.has_old_agent { job.listed_at } else { job.since };
+        let seen_at = |job: Job| match machine.has_old_agent && job.listed_at <= world.now {
+            true => job.listed_at,
+            false => job.since,
+        };
         let stays_drained = || {
             let changed_at = self.old_level_at.max(machine.job.map_or(0, seen_at));
             waiting_command(machine, fleet).is_some_and(|one| one.issued_at.as_ms() <= changed_at)

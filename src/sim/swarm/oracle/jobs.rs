@@ -68,9 +68,9 @@ impl Oracle {
             history.has_xid |=
                 machine.faults.iter().any(|one| one.xid.and(one.reported_at).is_some());
             // After a restore, "a fault that is still on record" counts again (docs/runbook.md).
-            history.has_xid |= machine.has_stale_record
+            let has_restored_fault = machine.has_stale_record
                 && fleet.node(&machine.id).is_some_and(|one| one.faults().next().is_some());
-            let has_fault = history.has_xid || machine.reported_failure;
+            let has_fault = history.has_xid || has_restored_fault || machine.reported_failure;
             for (reason, limit, runs) in self.terms(machine, has_fault, world) {
                 // Below level 3, a deadline is a fixed time, which later levels keep. A snapshot from
                 // such a level brings that time back.

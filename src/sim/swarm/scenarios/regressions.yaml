@@ -2362,7 +2362,7 @@ events: [
 ---
 seed: 200261
 level: 3
-duration: 6000
+duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 2, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}, {min_nodes: 2, nodes: 5, max_nodes: 9, spares: 2, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 25, zones: [2, 5, 33], falls_back: false}, rack_size: 5}
 events: [
   {at: 2526, target: 5, command: {kind: rollout, action: flawed-upgrade, max_unavailable: 4, max_surge: null, deadline: 300}},
