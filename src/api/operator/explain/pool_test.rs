@@ -213,6 +213,17 @@ async fn pool_explanation_shows_why_a_launch_group_is_not_released() {
     }
 }
 
+#[tokio::test(flavor = "current_thread")]
+async fn pool_explanation_says_who_has_the_machines_of_an_empty_launch_group_that_timed_out() {
+    let fleet = fleet().view().fleet;
+    let group = LaunchGroup { nodes: 2, billed_since_ms: 1, ..Default::default() };
+    let mut pool = Pool::clone(fleet.pool("a").unwrap());
+    pool.launch_groups = Some(Arc::new(LaunchGroups { active: Some(group), deferred: None }));
+    let now = LogTime::from_ms(86_400_000);
+    let found = launch_groups::findings(&fleet, &PoolSpec::default(), &pool, now);
+    assert!(found[0].text.ends_with("earlier jobs have the idle machines"), "{found:?}");
+}
+
 #[test]
 fn pool_explanation_shows_when_each_active_scaling_cooldown_ends() {
     let (now, at) = (LogTime::from_ms(1_000_000), |ms| LogTime::optional(ms));
