@@ -188,6 +188,42 @@ async fn failed_canary_node_stays_out_of_service_and_is_retried_first_when_the_r
 }
 
 #[tokio::test(flavor = "current_thread")]
+async fn problem_of_a_paused_rollout_names_every_node_that_failed() {
+    let mut fleet = Fixture::for_rollouts(|_| {}).await;
+    fleet.start(request("reboot", 2)).await.unwrap();
+    fleet.reboot(NODE).await;
+    for node in ["m-i2", "m-i3"] {
+        fleet.finish_drain(node).await;
+        fleet.answer(node, "reboot", "7 of 8 GPUs respond").await;
+    }
+    assert_one_problem(&fleet, "; failed nodes: m-i2, m-i3");
+}
+
+#[rstest::rstest]
+#[case::fault(false, "; repair its fault first: ")]
+#[case::loss(true, "; it is also lost")]
+#[tokio::test(flavor = "current_thread")]
+async fn problem_of_a_node_that_a_rollout_left_cordoned_says_what_else_is_wrong_with_it(
+    #[case] is_lost: bool,
+    #[case] expected: &str,
+) {
+    let mut fleet = upgrading(1).await;
+    fleet.reach_program(NODE).await;
+    fleet.answer(NODE, "driver", "exit status: 1: no headers").await;
+    fleet.change(Change::Cancel).await;
+    match is_lost {
+        true => fleet.lose(NODE).await,
+        false => fleet.event(NODE, xid(79, "reboot", "")).await,
+    }
+    assert_one_problem(&fleet, &format!("no headers{expected}"));
+}
+
+fn assert_one_problem(fleet: &Fixture, part: &str) {
+    let problems = fleet.world.fleet().problems(LogTime::from_ms(fleet.world.now_ms()));
+    assert_eq!(problems.iter().filter(|one| one.text.contains(part)).count(), 1, "{problems:?}");
+}
+
+#[tokio::test(flavor = "current_thread")]
 async fn resumed_rollout_keeps_an_operators_cordon_whose_reason_repeats_the_failure() {
     let mut fleet = upgrading(1).await;
     fleet.reach_program(NODE).await;

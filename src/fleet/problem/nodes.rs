@@ -218,10 +218,18 @@ fn unattended(fleet: &FleetState, node: &Node, now: LogTime) -> Option<Problem> 
     })
 }
 
-/// Reports a node that a requested repair or a rollout has left cordoned.
+/// Reports a node that a requested repair or a rollout has left cordoned. This replaces the node's
+/// other problems, so it mentions them: an uncordon would also clear a fault.
 fn failed_attempt(node: &Node) -> Option<Problem> {
     let hold = node.operator_hold().filter(|hold| hold.owner != HoldOwner::Operator)?;
-    let text = format!("node {} stays cordoned until you uncordon it: {}", node.id, hold.reason);
+    let mut text =
+        format!("node {} stays cordoned until you uncordon it: {}", node.id, hold.reason);
+    if node.is_lost() {
+        text += "; it is also lost";
+    }
+    if let Some(fault) = node.faults().max_by_key(|fault| fault.least_repair()) {
+        text += &format!("; repair its fault first: {}", fault.message.trim_end_matches('.'));
+    }
     // A rollout raises its own alert when it has more failures than it allows.
     let lasting = if matches!(hold.owner, HoldOwner::Rollout(_)) { LONG } else { Duration::ZERO };
     Some(Problem::of_node(ProblemKind::NoRepair, node, text).since(hold.since).alert_after(lasting))

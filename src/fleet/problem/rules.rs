@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use navarch_proto::fleet::{PoolSpec, RuleRemarkKind};
 
-use super::model::{Problem, ProblemKind};
+use super::model::{MAX_NAMED, Problem, ProblemKind};
 use crate::{
     cost::prices::UPPER_BOUND_NOTE,
     pool::{
@@ -14,6 +14,7 @@ use crate::{
     },
     rollout::model::{MemberState, Rollout, RolloutState},
     state::FleetState,
+    text::some_of,
     time::{DAY_MS, LogTime},
 };
 
@@ -90,9 +91,12 @@ fn stopped(rollout: &Rollout, now: LogTime) -> Option<Problem> {
     };
     let Rollout { id, state, message, .. } = rollout;
     is_stopped.then(|| {
-        let text = format!("rollout {id} ({}) has {state}: {message}", rollout.action());
+        let mut text = format!("rollout {id} ({}) has {state}: {message}", rollout.action());
         let failed = rollout.members().filter(|(_, one)| one.state == MemberState::Failed);
-        let nodes = failed.map(|(id, _)| id.clone()).collect();
+        let nodes: Vec<_> = failed.map(|(id, _)| id.clone()).collect();
+        if !nodes.is_empty() {
+            text += &format!("; failed nodes: {}", some_of(&nodes, MAX_NAMED));
+        }
         Problem { nodes, ..of_rollout(ProblemKind::Rollout, rollout, text) }
             .since(rollout.finished_at)
     })
