@@ -20,8 +20,5 @@ mod sim;
 /// Compiles a `use` declaration for every public path of each release.
 #[allow(deprecated, unused_imports, reason = "the declarations only have to compile")]
 mod released_paths {
-    include!("released/2570083/paths.rs");
-    include!("released/0.2.0/paths.rs");
-    include!("released/0.3.0/paths.rs");
-    include!("released/0.4.0/paths.rs");
+    include!("released/paths.rs");
 }

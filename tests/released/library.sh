@@ -2,7 +2,7 @@
 # Checks with cargo-semver-checks that no crate has lost a part of its public API.
 #
 # `proto`, `host` and `fleet` are compared with every release. The other crates were modules of `navarch` in 0.1.0 and 0.2.0,
-# and the tool does not follow re-exports between crates. For them, `paths.rs` of each release checks the paths, and this script
+# and the tool does not follow re-exports between crates. For them, `paths.rs` checks the paths, and this script
 # compares each crate with the commit in `library-baseline.txt`, which has the whole API of those releases.
 set -euo pipefail
 cd "$(dirname "$0")/../.."

@@ -198,6 +198,19 @@ def write_lines(path: Path, lines: set[str]) -> None:
     path.write_text("".join(f"{line}\n" for line in sorted(lines)))
 
 
+def record_embedding_example(folder: Path) -> None:
+    """Copies the embedding example, unless an earlier release has the same one. Each copy is one more binary to link."""
+
+    def read(program: Path) -> dict[str, str]:
+        return {file.name: file.read_text().replace(ALLOW_DEPRECATED, "") for file in program.iterdir()}
+
+    example = ROOT / "examples/embedded"
+    if any(read(recorded) == read(example) for recorded in HERE.glob("*/embedded")):
+        return
+    program = shutil.copytree(example, folder / "embedded") / "main.rs"
+    program.write_text(program.read_text().replace("\nmod ", ALLOW_DEPRECATED + "\nmod ", 1))
+
+
 def make(binary: Path, folder: Path) -> None:
     with tempfile.TemporaryDirectory(prefix="navarch-make-") as scratch:
         data = Path(scratch, "data")
@@ -214,10 +227,9 @@ def make(binary: Path, folder: Path) -> None:
         pack(data, folder / "data.tar.gz")
     (folder / "commit.txt").write_bytes(subprocess.check_output(["git", "rev-parse", "HEAD"], cwd=ROOT))
     write_lines(folder / "verbs.txt", set(verbs.listed(binary)))
-    for name in ("deploy/examples", "deploy/scenarios", "examples/embedded"):
+    for name in ("deploy/examples", "deploy/scenarios"):
         shutil.copytree(ROOT / name, folder / Path(name).name)
-    program = folder / "embedded/main.rs"
-    program.write_text(program.read_text().replace("\nmod ", ALLOW_DEPRECATED + "\nmod ", 1))
+    record_embedding_example(folder)
     buf("build", ROOT / "proto", "--exclude-source-info", "--output", folder / "proto.binpb.gz")
     for recorder in ("record_log", "record_swarm"):
         subprocess.run(["cargo", "run", "--quiet", "--example", recorder, "--", folder], check=True, cwd=ROOT)
@@ -239,9 +251,9 @@ def main() -> None:
     except BaseException:
         shutil.rmtree(folder)
         raise
-    target = TARGET.format(arguments.name, arguments.name.replace(".", "-"))
-    print(f"{folder} was created; add to Cargo.toml:\n{target}")
-    print(f"and try it: tests/released/check.py {arguments.binary} {arguments.name}")
+    print(f"{folder} was created; try it: tests/released/check.py {arguments.binary} {arguments.name}")
+    if (folder / "embedded").exists():
+        print(f"add to Cargo.toml:\n{TARGET.format(arguments.name, arguments.name.replace('.', '-'))}")
 
 
 if __name__ == "__main__":
