@@ -152,6 +152,7 @@ def check_modes(helm: Helm, rendered: dict[str, Tree]) -> None:
     for mode, writable in {"observe": "", "cordon": "events nodes nodes/status", "repair": "events nodes nodes/status pods pods/eviction pods/status"}.items():
         rules, agent = rendered[mode]["ClusterRole"]["rules"], pod(rendered[mode]["DaemonSet"])
         assert {name for one in rules if set(one["verbs"]) - {"get", "list", "watch"} for name in one["resources"]} == set(writable.split())
+        assert "ResourceQuota" in rendered[mode]
         arguments = " ".join(agent["containers"][0]["args"])
         assert agent["hostPID"] == ("--diagnostic" in arguments) == (mode == "repair") and "runtimeClassName" not in agent
         pools = yaml.safe_load(rendered[mode]["ConfigMap"]["data"]["fleet.yaml"])["pools"]
@@ -165,24 +166,31 @@ def check_modes(helm: Helm, rendered: dict[str, Tree]) -> None:
     assert len({helm.run("observe", NEW, "template", "navarch") for _ in range(2)}) == 1, "Argo CD would see a change at every sync"
 
 
-def check_released_values(helm: Helm, folder: Path) -> None:
-    """Values for 0.3.0 render what they did then, apart from `auto_rejoin`, the quota and the agents' affinity."""
-    commit = (ROOT / "tests/released/0.3.0/commit.txt").read_text().strip()
+def released_chart(release: str, folder: Path) -> str | None:
+    commit = (ROOT / f"tests/released/{release}/commit.txt").read_text().strip()
     if subprocess.run(["git", "-C", ROOT, "archive", f"--output={folder}/old.tar", f"{commit}:deploy/helm/navarch"], check=False).returncode:
         print(f"SKIPPED: this clone does not have the commit {commit}; run `git fetch --unshallow`")
+        return None
+    shutil.unpack_archive(folder / "old.tar", folder / release)
+    return str(folder / release)
+
+
+def check_released_values(helm: Helm, folder: Path) -> None:
+    """Values for 0.3.0 render what they did then, apart from `auto_rejoin`, one annotation and the agents' affinity."""
+    if (old := released_chart("0.3.0", folder)) is None:
         return
-    shutil.unpack_archive(folder / "old.tar", old := folder / "old")
     # With --reuse-values, Helm uses the new templates and the old defaults.
-    shutil.copy(old / "values.yaml", reused := shutil.copytree(CHART, folder / "reused"))
+    shutil.copy(Path(old, "values.yaml"), reused := shutil.copytree(CHART, folder / "reused"))
     for name in ("minimal", "single", "full"):
-        before = helm.render(name, VALID[name], str(old), "--set=config.cluster.auto_rejoin=true")
+        before = helm.render(name, VALID[name], old, "--set=config.cluster.auto_rejoin=true")
         for chart in (CHART, str(reused)):
             assert "helm.sh/hook" not in helm.run(name, VALID[name], "template", "navarch", chart=chart)
             after = helm.render(name, VALID[name], chart)
             if "DaemonSet" in after:
                 del pod(after["DaemonSet"])["affinity"]
+            assert after["ConfigMap"]["metadata"].pop("annotations") == {"navarch.dev/no-quota": "true"}
             # Other checks compare the alerts and the role with their sources.
-            assert set(after) - {"ResourceQuota"} == set(before)
+            assert set(after) == set(before)
             for kind in set(before) - {"PrometheusRule", "ClusterRole"}:
                 assert after[kind] == before[kind], (name, after[kind], before[kind])
 
@@ -249,6 +257,43 @@ def check_installation(programs: Programs, helm: Helm, rendered: dict[str, Tree]
                 assert cluster.send("POST", f"/api/v1/namespaces/{name}/pods?dryRun=All&fieldValidation=Strict", hook)
     assert "replica add navarch-4" in helm.run("minimal", {"replicas": 5}, "upgrade", "navarch", *options)
     assert "misspelled" in helm.run("minimal", {"resources": {"misspelled": 1}}, "upgrade", "navarch", *options, fails=True)
+    check_upgrades(helm, cluster, options, programs.folder)
+
+
+def grant(cluster: Cluster, user: str, rules: list[Tree]) -> None:
+    rbac, group = "/apis/rbac.authorization.k8s.io/v1", "rbac.authorization.k8s.io"
+    cluster.send("POST", f"{rbac}/clusterroles", {"metadata": {"name": user}, "rules": rules})
+    binding = {"roleRef": {"apiGroup": group, "kind": "ClusterRole", "name": user}, "subjects": [{"apiGroup": group, "kind": "User", "name": user}]}
+    cluster.send("POST", f"{rbac}/clusterrolebindings", {"metadata": {"name": user}, **binding})
+    review = {"spec": {"user": user, "resourceAttributes": {"verb": "list", "resource": "secrets"}}}
+    wait_for(f"the role of {user}", lambda: cluster.send("POST", "/apis/authorization.k8s.io/v1/subjectaccessreviews", review)["status"]["allowed"])
+
+
+def check_upgrades(helm: Helm, cluster: Cluster, options: list[str], folder: Path) -> None:
+    """An upgrade needs only the rights that installed the release, and keeps what the release has."""
+    first, second = released_chart("0.3.0", folder), released_chart("0.4.1", folder)
+    if first is None or second is None:
+        return
+    values = {"agent": AGENT, "rbac": {"scheduler": True}}
+    kinds = "secrets configmaps services serviceaccounts statefulsets daemonsets poddisruptionbudgets networkpolicies clusterroles clusterrolebindings"
+    writes = {"apiGroups": ["*"], "resources": kinds.split(), "verbs": ["get", "list", "watch", "create", "update", "patch", "delete"]}
+    grant(cluster, "team", [writes, *helm.render("team", values, first)["ClusterRole"]["rules"]])
+    as_team = [*options, "--kube-as-user", "team"]
+
+    def has(namespace: str) -> tuple[bool, bool]:
+        quotas = cluster.send("GET", f"/api/v1/namespaces/{namespace}/resourcequotas")["items"]
+        return bool(quotas), "events" in json.dumps(cluster.send("GET", f"/apis/rbac.authorization.k8s.io/v1/clusterroles/{namespace}:navarch:scheduler")["rules"])
+
+    for namespace, chart, flags, expected in (("team", first, as_team, (False, False)), ("gke", second, options, (True, True))):
+        cluster.send("POST", "/api/v1/namespaces", {"metadata": {"name": namespace}})
+        helm.run(namespace, values, "install", "navarch", *flags, chart=chart)
+        for _ in range(2):
+            notes = helm.run(namespace, values, "upgrade", "navarch", *flags)
+            assert has(namespace) == expected and ("rbac.scheduler=all" in notes) == (namespace == "team"), (namespace, notes)
+    helm.run("team", {**values, "resourceQuota": True, "rbac": {"scheduler": "all"}}, "upgrade", "navarch", *options)
+    assert has("team") == (True, True)
+    helm.run("gke", {**values, "resourceQuota": False}, "upgrade", "navarch", *options)
+    assert has("gke") == (False, True)
 
 
 def check(programs: Programs, helm: Helm) -> None:
@@ -270,7 +315,7 @@ def check(programs: Programs, helm: Helm) -> None:
     print("helm: the rendered agent registers with the rendered replica", flush=True)
     if (HOME / "bin/kube-apiserver").exists() and ETCD.exists():
         check_installation(programs, helm, rendered)
-        print("helm: the API server accepts each installation and an upgrade", flush=True)
+        print("helm: the API server accepts each installation, and upgrades with the rights that installed the release", flush=True)
     else:
         print("SKIPPED: installation of the Helm chart: kube-apiserver or etcd is missing; run tests/peers/install.sh")
 

@@ -45,14 +45,14 @@ separateNodes: true          # false lets replicas share a node, whose failure c
 nodeSelector: {}
 tolerations: []
 priorityClassName: ""
-resourceQuota: true          # creates the quota that GKE requires for the system priority classes
+resourceQuota: auto          # the quota that GKE requires for system priority classes; true with a mode, or if the release has one
 podAnnotations: {}
 serviceAccountAnnotations: {}
 extraVolumes: []
 extraVolumeMounts: []
 
 rbac:
-  scheduler: false           # lets the replicas taint, drain and delete this cluster's nodes, whatever the mode
+  scheduler: false           # lets the replicas taint, drain and delete this cluster's nodes, whatever the mode; see README.md for `all`
   providerNamespaces: []     # existing namespaces in which the `kubernetes` provider may create Pods
 
 agent:

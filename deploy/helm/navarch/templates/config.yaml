@@ -2,6 +2,9 @@
 apiVersion: v1
 kind: ConfigMap
 metadata: {{- include "navarch.metadata" (list . "") | nindent 2 }}
+  {{- if not (include "navarch.hasQuota" .) }}
+  annotations: {navarch.dev/no-quota: "true"}
+  {{- end }}
 data:
   context.yaml: |
     server: {{ include "navarch.servers" . }}

@@ -32,7 +32,7 @@ spec:
 {{- range list .Values.priorityClassName (and (include "navarch.hasAgent" .) .Values.agent.priorityClassName) | compact | uniq }}
   {{- if hasPrefix "system-" . }}{{ $critical = append $critical . }}{{ end }}
 {{- end }}
-{{- if and $critical .Values.resourceQuota }}
+{{- if and $critical (include "navarch.hasQuota" .) }}
 ---
 # GKE admits a Pod of a system priority class only if a quota covers it. Source: "Limit Priority Class consumption by default"
 # in "Resource Quotas", Kubernetes documentation.
