@@ -87,7 +87,20 @@ fn main() -> Result<(), Box<dyn Error>> {
         .type_attribute(".navarch.fleet.v1.TrackRecord", "#[derive(Eq)]")
         .type_attribute(".navarch.ScalePoolResponse", "#[derive(Eq, Hash)]")
         .compile_fds(descriptors)?;
+    add_attachment(&out.join("navarch.fleet.v1.rs"))?;
     add_default_method_bodies(&out.join("navarch.rs"))
+}
+
+/// Adds a field to `Settings` that is not part of the schema. `navarch_config::ExtraConfig` explains
+/// its use. Protobuf reserves the number, so no `.proto` file can use it.
+fn add_attachment(file: &Path) -> Result<(), Box<dyn Error>> {
+    const FIELD: &str = r#"
+        #[doc(hidden)]
+        #[prost(message, optional, tag = "19000")]
+        pub attachment: Option<crate::Attachment>,"#;
+    let code = fs::read_to_string(file)?;
+    let (before, after) = code.split_once("pub struct Settings {").ok_or("no Settings")?;
+    Ok(fs::write(file, format!("{before}pub struct Settings {{{FIELD}{after}"))?)
 }
 
 /// Gives each service trait method a default body that returns `UNIMPLEMENTED`, so that adding a

@@ -18,6 +18,7 @@
     reason = "generated code; the .proto files hold the documentation"
 )]
 
+mod attachment;
 pub mod frame;
 mod gpu_metrics;
 mod instance_types;
@@ -52,6 +53,8 @@ pub mod levels {
     include!(concat!(env!("OUT_DIR"), "/levels.rs"));
 }
 
+#[doc(hidden)]
+pub use attachment::Attachment;
 #[doc(hidden)]
 pub use instance_types::InstanceTypeNames;
 pub use navarch as api;

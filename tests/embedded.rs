@@ -1,6 +1,8 @@
-//! Tests of a replica embedded in another program with misbehaving plugins.
+//! Tests of a replica embedded in another program.
 
 use std::{
+    fs,
+    path::Path,
     sync::{
         Arc, Mutex, PoisonError,
         atomic::{AtomicBool, Ordering},
@@ -11,7 +13,7 @@ use std::{
 
 use navarch::{
     client::{CallOptions, Client, ClientOptions, rpc::GetPool},
-    config,
+    config::{self, Config},
     host::{Clock, SystemSpawner},
     proto::api::GetPoolRequest,
     scaling::{Autoscaler, Decision, Needs, PoolView},
@@ -86,4 +88,87 @@ async fn blocked_controller_does_not_delay_api_calls() {
     };
     let ((), served) = tokio::join!(test, server.serve(stop.clone()));
     served.unwrap();
+}
+
+const SECURED: &str = r#"
+cluster: {replica: secured, peer_address: "127.0.0.1:0"}
+server:
+  address: "127.0.0.1:0"
+  require_token: true
+  metrics: token
+  backup: {every: 1s, directory: backups}
+"#;
+
+/// Returns the HTTP statuses of a call and of `/metrics` without a token, after the first backup.
+async fn statuses_without_token(mut options: Options, directory: &Path) -> [u16; 2] {
+    options.data_dir = Some(directory.join("data"));
+    options.bootstrap = true;
+    let server = Server::start(options).await.unwrap();
+    let (url, stop) = (format!("http://{}", server.address()), CancellationToken::new());
+    let test = async {
+        let _stop = stop.clone().drop_guard();
+        let (clock, backups) = (Clock::system(), directory.join("backups"));
+        let first_backup = async {
+            while fs::read_dir(&backups).unwrap().next().is_none() {
+                clock.sleep(Duration::from_millis(50)).await;
+            }
+        };
+        clock.timeout(LIMIT, first_backup).await.expect("no backup was saved");
+        let _ = rustls::crypto::ring::default_provider().install_default();
+        let http = reqwest::Client::builder().no_proxy().build().unwrap();
+        let call = http.post(format!("{url}/navarch.OperatorService/ListPools"));
+        let call = call.json(&serde_json::json!({})).send().await.unwrap();
+        let metrics = http.get(format!("{url}/metrics")).send().await.unwrap();
+        [call.status().as_u16(), metrics.status().as_u16()]
+    };
+    let (statuses, served) = tokio::join!(test, server.serve(stop.clone()));
+    served.unwrap();
+    statuses
+}
+
+#[tokio::test]
+async fn required_tokens_and_backups_apply_however_the_options_are_built() {
+    let builders: [fn(&Path) -> Options; 4] = [
+        // This is the pattern of `examples/embedded`.
+        |file| {
+            let mut options = Options::new(config::parse(SECURED, file.to_str().unwrap()).unwrap());
+            options.plugins = Plugins::default();
+            options
+        },
+        |file| Options { plugins: Plugins::default(), ..Options::load(file).unwrap() },
+        |file| {
+            let Config { replica, fleet, health_policy, .. } = config::load(file).unwrap();
+            let config = Config { replica, fleet, health_policy, warnings: Vec::new() };
+            let plugins = Plugins::default();
+            Options { config, data_dir: None, bootstrap: false, plugins, host: None }
+        },
+        |file| {
+            let mut options = Options::load(file).unwrap();
+            options.config.fleet = config::parse_fleet("pools: {}", "").unwrap();
+            options
+        },
+    ];
+    for (row, build) in builders.into_iter().enumerate() {
+        let directory = tempfile::tempdir().unwrap();
+        let file = directory.path().join("replica.yaml");
+        fs::write(&file, SECURED).unwrap();
+        fs::create_dir(directory.path().join("backups")).unwrap();
+        let statuses = statuses_without_token(build(&file), directory.path()).await;
+        assert_eq!(statuses, [401, 401], "row {row}");
+    }
+}
+
+#[tokio::test]
+async fn start_reads_the_files_that_a_parsed_configuration_names() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("replica.yaml");
+    for (old, new, missing) in [
+        ("autoscale_interval: 1s", "health_policy: ours.yaml", "ours.yaml"),
+        ("min_nodes: 0", "user_data_file: boot.sh", "boot.sh"),
+    ] {
+        let config = config::parse(&FLEET.replace(old, new), file.to_str().unwrap()).unwrap();
+        let options = Options { data_dir: Some(directory.path().join("data")), ..Options::new(config) };
+        let error = Server::start(options).await.err().unwrap().to_string();
+        assert!(error.contains(directory.path().join(missing).to_str().unwrap()), "{error}");
+    }
 }

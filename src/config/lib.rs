@@ -8,6 +8,7 @@
 //! | `access`, `alert`, `breaker`, `check`, `cost`, `group`, `health`, `instance`, `pool`, `provider`, `rollout`, `scheduler`, `topology` | the keys of each domain, and the rules between them |
 //! | `syntax` | YAML with source locations, durations, addresses, and [`ConfigError`] |
 //! | `load`, `directory`, `partial` | loading a [`Config`] from a file or from several; some pools of a file |
+//! | `extra` | the settings that [`Config`] has no field for, and the files that it names |
 //! | `diff`, `export`, `schema` | the changes that `apply` would make; a specification as a file; the JSON Schema |
 //! | `compat` | the order of keys in exported files |
 //! | `dev` | the configuration of `navarch dev --nodes` |
@@ -22,6 +23,7 @@ mod dev;
 mod diff;
 mod directory;
 mod export;
+mod extra;
 mod file;
 mod group;
 mod health;
@@ -82,8 +84,10 @@ pub use access::secrets::{NAVARCH_TOKENS, SecretRules};
 #[doc(hidden)]
 pub use alert::template::AlertTemplate;
 #[doc(hidden)]
+pub use extra::ExtraConfig;
+#[doc(hidden)]
 pub use load::{
-    ExtraConfig, load_text, load_whole, parse_fleet_with, read_block, read_config, read_policy,
+    load_text, load_whole, parse_fleet_with, read_block, read_config, read_policy,
     read_source, read_text,
 };
 #[doc(hidden)]

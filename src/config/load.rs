@@ -10,14 +10,15 @@ use navarch_host::FileLimit;
 use navarch_proto::fleet::FleetSpec;
 
 use crate::{
-    access::{AccessConfig, identity::IDENTITY, secrets::SecretRules},
+    access::identity::IDENTITY,
+    extra::ExtraConfig,
     file::FILE,
     group::{
-        backup::{self, BackupConfig},
+        backup,
         replica::{self, CLUSTER, Cluster, ReplicaConfig},
     },
     instance::INSTANCE_MANAGER,
-    pool::{self, MAX_USER_DATA, boot_files::BootFile, spares},
+    pool::{self, boot_files::BootFile, spares},
     provider,
     server::{MAX_POLICY, SERVER, Server},
     syntax::{
@@ -36,7 +37,8 @@ pub(crate) const MAX_FILE: u64 = 4 * 1024 * 1024;
 pub struct Config {
     /// Settings that are local to the replica that reads the file.
     pub replica: ReplicaConfig,
-    /// The fleet specification, with providers and pools sorted by name.
+    /// The fleet specification, with providers and pools sorted by name. Its `settings` also carry
+    /// the local keys that `replica` has no field for, such as `server.require_token`.
     pub fleet: FleetSpec,
     /// The path in `server.health_policy`, resolved against the configuration file's directory.
     /// [`load`] reads the file into `fleet.policy_yaml`, but [`parse`] does not.
@@ -53,29 +55,7 @@ pub struct Config {
 ///
 /// Returns a [`ConfigError`] with every problem found and its location.
 pub fn load(path: impl AsRef<Path>) -> Result<Config, ConfigError> {
-    load_whole(path.as_ref()).map(|(config, _)| config)
-}
-
-/// Additional settings that are kept outside [`Config`], because adding public fields to it would
-/// break compatibility.
-#[derive(Clone, Debug, Default, PartialEq)]
-pub struct ExtraConfig {
-    /// The settings for scheduled snapshots, if they are configured.
-    pub backup: Option<BackupConfig>,
-    /// The requests that the replica serves without a token.
-    pub access: AccessConfig,
-    /// The path in `cluster.join_key`.
-    pub join_key: Option<PathBuf>,
-    /// The value of `cluster.auto_rejoin`.
-    pub auto_rejoin: bool,
-    /// The contents of the files that pools refer to, keyed by the path as written. A value is
-    /// empty until its file has been read.
-    pub files: BTreeMap<String, String>,
-    boot_files: Vec<BootFile>,
-    /// The `server.secrets` allowlist.
-    pub secrets: SecretRules,
-    /// The keys in the file that configure one replica instead of the fleet.
-    pub replica_keys: Vec<String>,
+    load_whole(path.as_ref()).map(|(config, extra)| extra.attach_to(config))
 }
 
 /// Reads and validates a configuration like `load`, and also returns the settings in `ExtraConfig`.
@@ -101,30 +81,8 @@ pub fn read_source(path: &Path) -> Result<(String, PathBuf), ConfigError> {
 pub fn load_text(text: &str, path: &Path) -> Result<(Config, ExtraConfig), ConfigError> {
     let (mut config, mut extra) = parse_whole(text, &path.display().to_string())
         .map_err(|error| super::directory::in_source_file(path, &error).unwrap_or(error))?;
-    if let Some(policy) = &config.health_policy {
-        config.fleet.policy_yaml = read_policy(policy)?;
-    }
-    let folder = path.parent().unwrap_or(Path::new(""));
-    for (name, text) in &mut extra.files {
-        *text = read_file_text(&folder.join(name), MAX_USER_DATA)?;
-    }
-    store_files(&mut config.fleet, &extra, Report::new(&path.display().to_string(), text))?;
+    extra.read_files(&mut config)?;
     Ok((config, extra))
-}
-
-/// Copies the contents of the pools' files into their specs.
-fn store_files(
-    fleet: &mut FleetSpec,
-    extra: &ExtraConfig,
-    report: Report,
-) -> Result<(), ConfigError> {
-    for file in &extra.boot_files {
-        if let Err(message) = file.store(&extra.files, &mut fleet.pools) {
-            report.problem("pools", 0..0, message);
-        }
-    }
-    report.finish()?;
-    Ok(())
 }
 
 /// Reads a health policy file without validating its contents.
@@ -133,13 +91,13 @@ pub fn read_policy(path: &Path) -> Result<String, ConfigError> {
 }
 
 /// Parses and validates configuration text. `file_name` is used in messages and to resolve relative
-/// paths. No files are read, so `fleet.policy_yaml` stays empty.
+/// paths. No files are read, so `fleet.policy_yaml` stays empty until a replica starts with it.
 ///
 /// # Errors
 ///
 /// Returns [`ConfigError::Invalid`] with every problem found and its location.
 pub fn parse(text: &str, file_name: &str) -> Result<Config, ConfigError> {
-    parse_whole(text, file_name).map(|(config, _)| config)
+    parse_whole(text, file_name).map(|(config, extra)| extra.attach_to(config))
 }
 
 pub(crate) fn parse_whole(
@@ -155,6 +113,7 @@ pub(crate) fn parse_whole(
         return Err(report.refuse().into());
     };
     let warnings = report.finish()?;
+    let extra = ExtraConfig { path: file_name.into(), ..extra };
     Ok((Config { replica, fleet, health_policy, warnings }, extra))
 }
 
@@ -178,7 +137,7 @@ pub fn parse_fleet_with(
     const NAME: &str = "configuration";
     let (mut config, mut extra) = parse_whole(yaml, NAME)?;
     extra.files.clone_from(files);
-    store_files(&mut config.fleet, &extra, Report::new(NAME, yaml))?;
+    extra.store_files(&mut config.fleet)?;
     if let Some(path) = config.health_policy.filter(|_| policy_yaml.is_empty()) {
         let report = Report::new(NAME, yaml);
         let message = format!(
@@ -236,18 +195,16 @@ fn read_section(file: &Section<'_>, folder: &Path) -> Parts {
     let (join_key, auto_rejoin) = (cluster.join_key.take(), cluster.auto_rejoin);
     let replica = replica::resolve(file, cluster, values.port, folder);
     let backup = server.as_ref().zip(values.backup);
-    let mut extra = ExtraConfig {
+    let extra = ExtraConfig {
         backup: backup.and_then(|(at, one)| backup::resolve(at, one, folder, &replica.data_dir)),
         access: values.access,
         join_key: join_key.map(|name| folder.join(name)),
         auto_rejoin,
         boot_files: BootFile::all(file),
-        files: BTreeMap::new(),
         secrets: values.secrets,
         replica_keys: replica_keys(file, server.as_ref()),
+        ..ExtraConfig::default()
     };
-    let names = extra.boot_files.iter().map(|file| (file.path.clone(), String::new()));
-    extra.files = names.collect();
     let providers = provider::read(file);
     let pools = pool::read(file, &providers);
     for (key, count, limit) in

@@ -127,6 +127,7 @@ impl Server {
     }
 
     async fn assemble(mut options: Options) -> Result<Self, ServerError> {
+        options.complete().map_err(|error| StartError::Config(error.to_string()))?;
         Policy::compile(&options.config.fleet.policy_yaml, 0)?;
         let tokens = auth::tokens();
         let access = options.plugins.extra.access;

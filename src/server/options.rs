@@ -1,6 +1,6 @@
 use std::path::{Path, PathBuf};
 
-use navarch_config::{Config, ConfigError, ReplicaConfig};
+use navarch_config::{Config, ConfigError, ExtraConfig, ReplicaConfig};
 
 use super::{Host, Plugins};
 
@@ -20,22 +20,30 @@ pub struct Options {
 }
 
 impl Options {
-    /// Loads the configuration file at `path`. Settings that [`Config`] cannot hold, such as
-    /// `server.backup`, are stored in `plugins`, so extend that field instead of replacing it.
+    /// Loads the configuration file at `path`.
     ///
     /// # Errors
     ///
     /// Returns a [`ConfigError`] that lists every problem and its location.
     pub fn load(path: impl AsRef<Path>) -> Result<Self, ConfigError> {
-        let (config, extra) = navarch_config::load_whole(path.as_ref())?;
-        let mut options = Self::new(config);
-        options.plugins.extra = extra;
-        Ok(options)
+        navarch_config::load(path).map(Self::new)
     }
 
     /// Creates options from `config`, without plugins.
     pub fn new(config: Config) -> Self {
-        Self { config, data_dir: None, bootstrap: false, plugins: Plugins::default(), host: None }
+        let mut plugins = Plugins::default();
+        plugins.extra = ExtraConfig::of(&config);
+        Self { config, data_dir: None, bootstrap: false, plugins, host: None }
+    }
+
+    /// Reads the files that the configuration names, and collects its local settings in
+    /// `plugins.extra`. A program may have replaced either `plugins` or `config.fleet`, so both
+    /// carry them.
+    pub(super) fn complete(&mut self) -> Result<(), ConfigError> {
+        let Plugins { extra, backup, .. } = &mut self.plugins;
+        *extra = ExtraConfig::complete(&mut self.config)?.or(extra.clone());
+        extra.backup = backup.take().or(extra.backup.take());
+        Ok(())
     }
 }
 

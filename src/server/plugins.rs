@@ -27,6 +27,7 @@ pub struct Plugins {
     pub(super) notifier: Option<Arc<dyn Notifier>>,
     pub(super) observers: Observers,
     pub(super) clock: Option<Clock>,
+    pub(super) backup: Option<BackupConfig>,
     /// Settings from the configuration file that have no other field in the options.
     pub(super) extra: ExtraConfig,
 }
@@ -112,11 +113,11 @@ impl Plugins {
         self
     }
 
-    /// Saves backups on `schedule` while this replica is the leader.
-    /// [`Options::load`](super::Options::load) sets the schedule from the configuration file.
+    /// Saves backups on `schedule` while this replica is the leader, instead of on the
+    /// schedule in `server.backup`.
     #[must_use]
     pub fn backup(mut self, schedule: BackupConfig) -> Self {
-        self.extra.backup = Some(schedule);
+        self.backup = Some(schedule);
         self
     }
 
@@ -151,6 +152,7 @@ impl fmt::Debug for Plugins {
             .field("notifier", &self.notifier.is_some())
             .field("observers", &self.observers)
             .field("clock", &self.clock)
+            .field("backup", &self.backup)
             .field("extra", &self.extra)
             .finish()
     }

@@ -15,8 +15,8 @@ pub struct AccessConfig {
     pub metrics: MetricsAccess,
 }
 
-/// Access modes for the `/metrics` endpoint.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+/// Access modes for the `/metrics` endpoint, from the most open to the strictest.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum MetricsAccess {
     /// All metrics are public.
     #[default]

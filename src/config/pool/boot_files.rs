@@ -37,6 +37,14 @@ impl BootFile {
         all
     }
 
+    /// Returns whether its pool is one of `pools`, and lacks the file's content.
+    pub(crate) fn is_missing_from(&self, pools: &[PoolSpec]) -> bool {
+        pools.iter().find(|pool| pool.name == self.pool).is_some_and(|pool| match self.key {
+            USER_DATA_FILE => pool.user_data.is_empty(),
+            _ => pool.join_script.is_empty(),
+        })
+    }
+
     /// Copies the file's content from `files` into its pool, if that is one of `pools`.
     pub(crate) fn store(
         &self,
