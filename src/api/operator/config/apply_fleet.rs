@@ -18,6 +18,7 @@ use super::{
     get_config::revision,
     moved_providers,
     observe_mode::{cordon_changes, pending_terminations, released_operations},
+    pool_operator,
 };
 use crate::call::{Answer, Call};
 
@@ -70,7 +71,7 @@ async fn attempt(
     config_access::restore_secrets(&present, &mut wanted)?;
     check_policy(&wanted, fleet.level())?;
     if !scope.is_all() {
-        config_access::check_pool_operator(&present, &wanted)?;
+        pool_operator::check(&present, &wanted)?;
     }
     config_access::require_admin_for_new_destinations(call, &present, &wanted)?;
     warnings.extend(moved_providers::check(fleet, &wanted, request.force)?);

@@ -95,36 +95,6 @@ pub(crate) fn restore_secrets(present: &FleetSpec, wanted: &mut FleetSpec) -> Re
     Ok(())
 }
 
-/// Prevents a pool-scoped operator from adding a pool or changing settings that affect the rest of
-/// the fleet, such as the pool's cost budget or providers.
-pub(crate) fn check_pool_operator(present: &FleetSpec, wanted: &FleetSpec) -> Result<(), Status> {
-    let sources = |pool: &PoolSpec| {
-        pool.providers
-            .iter()
-            .map(|one| (one.name.clone(), one.reservation.clone()))
-            .collect::<BTreeSet<_>>()
-    };
-    for new in &wanted.pools {
-        let key = match present.pools.iter().find(|old| old.name == new.name && !old.retiring) {
-            None => "",
-            Some(old) if old.budget != new.budget => ".budget",
-            Some(old) if old.external != new.external => ".external",
-            // The mode of such a pool also limits the nodes that have no pool.
-            Some(old) if old.mode != new.mode && new.selects_nodes() => ".mode",
-            Some(old) if old.spares_from != new.spares_from => ".spares_from",
-            Some(old) if old.workload != new.workload => ".workload (or `scheduler`)",
-            Some(old) if old.notifier != new.notifier => ".notifier (or `scheduler`)",
-            Some(old) if !sources(new).is_subset(&sources(old)) => ".providers",
-            Some(_) => continue,
-        };
-        return Err(Status::permission_denied(format!(
-            "only an operator of all pools may add or change pools.{}{key}",
-            new.name
-        )));
-    }
-    Ok(())
-}
-
 /// Requires the admin role to add an endpoint, a credential, or anything that runs on machines.
 /// Such a change could be used to steal secrets or to take over machines.
 pub(crate) fn require_admin_for_new_destinations(

@@ -6,3 +6,4 @@ pub(super) mod dropped_workloads;
 pub(super) mod get_config;
 pub(super) mod moved_providers;
 pub(super) mod observe_mode;
+mod pool_operator;
