@@ -1,4 +1,4 @@
-# The default health policy, used when none is configured. XIDs are described in xid/catalogue.tsv.
+# The default health policy, used when none is configured.
 version: v1
 
 metadata:

@@ -22,6 +22,7 @@ pub(super) struct PolicyFile {
     pub(super) names_version: bool,
     /// The value of `metadata.name`, or empty if the file has none.
     pub(super) name: String,
+    /// The rules. Empty if the file only extends the built-in policy.
     pub(super) rules: Vec<RuleText>,
     /// Per-XID actions that override NVIDIA's catalog.
     pub(super) xid_actions: XidActions,
@@ -77,7 +78,9 @@ pub(super) fn read(report: &Report, text: &str) -> Option<PolicyFile> {
         metadata.text("description");
         metadata.text("name")
     });
-    let (rules, xid_actions) = (read_rules(&file), read_xid_actions(&file));
+    let xid_actions = read_xid_actions(&file);
+    let has_actions = file.free_section("xid_actions").is_some_and(|one| one.entries().count() > 0);
+    let rules = if has_actions && !file.has("rules") { Vec::new() } else { read_rules(&file) };
     Some(PolicyFile { names_version, name: name.unwrap_or_default(), rules, xid_actions })
 }
 
@@ -97,9 +100,11 @@ fn read_rules(file: &Section<'_>) -> Vec<RuleText> {
     let sections =
         file.sections("rules", &["name", "description", "condition", "result", "shadow"]);
     if sections.is_empty() {
-        let example =
-            "[{name: any-xid, condition: 'event.event_type == \"xid\"', result: degraded}]";
-        file.missing("rules", example);
+        file.problem(
+            "rules",
+            "missing; to change only what some XIDs mean, omit it and write `xid_actions: {63: \
+             none}`, or else start from the output of `navarch policy show`",
+        );
     }
     if sections.len() > MAX_RULES {
         let count = sections.len();

@@ -28,6 +28,7 @@
 //! it has no effect on the result.
 
 mod bounds;
+mod built_in;
 mod condition;
 mod cost;
 mod deciding_rule;

@@ -2,9 +2,10 @@ use std::{fmt, sync::Arc};
 
 use navarch_config::Report;
 use navarch_host::with_deep_stack;
-use navarch_proto::api::ReportHealthRequest;
+use navarch_proto::api::{HealthEvent, HealthEventType, HealthStatus, ReportHealthRequest};
 
 use super::{
+    built_in::{self, BUILT_IN},
     condition, cost,
     error::{PolicyError, ReportError},
     file::{self, RuleText},
@@ -13,12 +14,9 @@ use super::{
     patterns::Patterns,
     report_evaluation::ReportEvaluation,
     rule::{Rule, Rules},
-    verdict::Verdict,
+    verdict::{Verdict, status_word},
     xid::XidActions,
 };
-
-/// The default policy, used when none is configured.
-const BUILT_IN: &str = include_str!("built_in.yaml");
 
 /// Stack size of the compiler thread. The CEL parser recurses once per nesting level of a
 /// condition.
@@ -30,6 +28,7 @@ const MAX_COST_NS: u64 = 5_000_000;
 /// A compiled health policy. It is immutable and cheap to share.
 pub struct Policy {
     name: String,
+    yaml: String,
     for_first_release: Result<(), &'static str>,
     pub(super) rules: Rules,
 }
@@ -73,11 +72,29 @@ impl Policy {
         Ok(policy)
     }
 
+    /// Compiles a configuration's policy, and replaces `yaml` with the form in which it is stored.
+    ///
+    /// # Errors
+    ///
+    /// Same as [`compile`](Self::compile).
+    #[doc(hidden)]
+    pub fn complete(yaml: &mut String) -> Result<Self, PolicyError> {
+        let policy = Self::compile(yaml, 0)?;
+        if !yaml.is_empty() {
+            yaml.clone_from(&policy.yaml);
+        }
+        Ok(policy)
+    }
+
     fn compile_here(file_name: &str, text: &str, revision: u64) -> Result<Self, PolicyError> {
         let report = Report::new(file_name, text);
         let Some(file) = file::read(&report, text) else {
             return Err(report.refuse().into());
         };
+        if file.rules.is_empty() {
+            report.finish()?;
+            return Self::compile_here(file_name, &built_in::extended_by(&file), revision);
+        }
         let queries = HistoryQueries::default();
         let mut environment = condition::environment();
         queries.declare(&mut environment);
@@ -94,6 +111,7 @@ impl Policy {
         let for_first_release = file.for_first_release();
         Ok(Self {
             name: file.name,
+            yaml: text.to_owned(),
             for_first_release,
             rules: Rules {
                 all: rules,
@@ -111,6 +129,7 @@ impl Policy {
     pub(super) fn unusable(revision: u64) -> Self {
         Self {
             name: "unusable".to_owned(),
+            yaml: String::new(),
             for_first_release: Ok(()),
             rules: Rules {
                 all: Vec::new(),
@@ -133,6 +152,38 @@ impl Policy {
     /// Returns `metadata.name` from the policy file.
     pub fn name(&self) -> &str {
         &self.name
+    }
+
+    /// Returns the policy as a file with all its rules. A file that has only `xid_actions` is stored
+    /// in this form, because replicas of earlier releases would otherwise ignore every fault.
+    pub fn yaml(&self) -> &str {
+        &self.yaml
+    }
+
+    /// Returns a warning if a GPU that falls off the bus would leave its node in service. That is
+    /// almost never intended, and shows that a policy has lost the built-in rules.
+    pub fn warning(&self) -> Option<String> {
+        let event = HealthEvent {
+            event_type: HealthEventType::Xid.into(),
+            message: "XID 79: GPU has fallen off the bus.".to_owned(),
+            metrics: [("xid_code".to_owned(), "79".to_owned())].into(),
+            ..HealthEvent::default()
+        };
+        let report = ReportHealthRequest { events: vec![event], ..Default::default() };
+        let status = self.judge(&report).ok()?.events;
+        let cause = if self.rules.xid_actions.contains_key(&79) {
+            "Check the entry for 79 in `xid_actions`"
+        } else {
+            "`rules` replaces all built-in rules, which `navarch policy show` prints. To ignore one \
+             XID, omit `rules`, and write only `xid_actions: {63: none}`"
+        };
+        (status != HealthStatus::Unhealthy).then(|| {
+            format!(
+                "under this health policy, XID 79 (GPU has fallen off the bus) is no fault: its \
+                 node is {}, and stays in service. {cause}",
+                status_word(status)
+            )
+        })
     }
 
     /// Returns the revision that the policy was compiled with.

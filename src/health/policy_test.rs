@@ -359,3 +359,51 @@ fn xid_actions_in_health_policy_are_validated_and_override_the_built_in_actions(
     let typo_error = Policy::compile(&rule.replace("action", "acton"), 0).unwrap_err().to_string();
     assert!(typo_error.contains("unknown field `event.xid.acton`"), "{typo_error}");
 }
+
+fn verdict_for_xid(policy: &Policy, code: u32) -> navarch_proto::api::HealthStatus {
+    let event = navarch_proto::api::HealthEvent {
+        event_type: navarch_proto::api::HealthEventType::Xid.into(),
+        metrics: [("xid_code".to_owned(), code.to_string())].into(),
+        ..Default::default()
+    };
+    let report = navarch_proto::api::ReportHealthRequest { events: vec![event], ..Default::default() };
+    policy.judge(&report).unwrap().events
+}
+
+#[test]
+fn file_with_only_xid_actions_changes_those_xids_and_keeps_the_built_in_rules() {
+    let built_in = Policy::compile("", 0).unwrap();
+    for text in ["xid_actions: {48: none}", r#"{"metadata": {"name": "a: b"}, "xid_actions": {"48": "inspect"}}"#] {
+        let mut stored = text.to_owned();
+        let policy = Policy::complete(&mut stored).unwrap();
+        assert!(policy.rule_names().eq(built_in.rule_names()) && policy.warning().is_none());
+        // Earlier releases require `rules`.
+        assert!(stored.contains("\nrules:\n"), "{stored}");
+        let reloaded = Policy::compile(&stored, 0).unwrap();
+        assert_eq!((reloaded.yaml(), reloaded.name()), (stored.as_str(), policy.name()));
+        for code in 0..200 {
+            let is_same = verdict_for_xid(&reloaded, code) == verdict_for_xid(&built_in, code);
+            assert_eq!(is_same, code != 48, "XID {code}");
+        }
+    }
+    for text in ["xid_actions: {}", "xid_actions: {48: never}", "xid_actions: {48: none}\nrules: []"] {
+        assert!(Policy::compile(text, 0).is_err(), "{text}");
+    }
+}
+
+#[test]
+fn policy_under_which_xid_79_is_no_fault_has_a_warning() {
+    let rule = |condition: &str, rest: &str| format!("rules: [{{name: a, condition: '{condition}', {rest}}}]");
+    for (text, expected) in [
+        (String::new(), None),
+        (rule("event.metrics.xid_code == 79", "result: unhealthy"), None),
+        (rule("event.metrics.xid_code == 63", "result: healthy"), Some("navarch policy show")),
+        (rule("true", "result: degraded"), Some("its node is degraded")),
+        (rule("true", "result: unhealthy, shadow: true"), Some("its node is healthy")),
+        ("xid_actions: {79: none}".to_owned(), Some("the entry for 79")),
+    ] {
+        let warning = Policy::compile(&text, 0).unwrap().warning();
+        assert_eq!(warning.is_some(), expected.is_some(), "{text}: {warning:?}");
+        assert!(warning.unwrap_or_default().contains(expected.unwrap_or_default()), "{text}");
+    }
+}

@@ -128,7 +128,9 @@ impl Server {
 
     async fn assemble(mut options: Options) -> Result<Self, ServerError> {
         options.complete().map_err(|error| StartError::Config(error.to_string()))?;
-        Policy::compile(&options.config.fleet.policy_yaml, 0)?;
+        if let Some(warning) = Policy::complete(&mut options.config.fleet.policy_yaml)?.warning() {
+            tracing::warn!("{warning}");
+        }
         let tokens = auth::tokens();
         let access = options.plugins.extra.access;
         if tokens.agent.is_some() && tokens.operator.is_none() && !access.require_token {

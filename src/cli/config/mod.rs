@@ -6,9 +6,10 @@ mod rows;
 
 use std::path::Path;
 
+use navarch_health::{Policy};
 use clap::{Subcommand, ValueEnum};
 use navarch_client::rpc::{GetConfig, ListConfigRevisions};
-use navarch_config::ReplicaConfig;
+use navarch_config::{Config, ReplicaConfig};
 use navarch_proto::api;
 use serde_json::json;
 
@@ -17,7 +18,7 @@ use super::{
     failure::Failure,
     file_argument::FileArgument,
     invocation::Invocation,
-    output::{Format, message},
+    output::message,
 };
 
 /// `navarch config ...`
@@ -89,13 +90,7 @@ async fn get(request: api::GetConfigRequest, invocation: &mut Invocation) -> Res
             "warning: applying this file as is would fail or change the fleet: {warning}"
         ));
     }
-    if invocation.printer.format() != Format::Json {
-        return invocation.printer.text(&answer.yaml);
-    }
-    let value = serde_saphyr::from_str::<serde_json::Value>(&answer.yaml);
-    invocation.printer.value(&value.map_err(|error| {
-        Failure::refused(format!("cannot convert the configuration to JSON: {error}"))
-    })?)
+    invocation.printer.document(&answer.yaml)
 }
 
 async fn history(invocation: &Invocation) -> Result<Vec<api::ConfigRevision>, Failure> {
@@ -146,6 +141,7 @@ impl ConfigCommand {
         let (_, config, _) = file.load()?;
         apply::warn(&config);
         let mut extra_warnings = missing_files(&config.replica);
+        extra_warnings.extend(policy(&config)?.warning());
         extra_warnings.extend(held_pools(&config, invocation));
         extra_warnings.extend(gpu_model_mismatches(&config));
         if online {
@@ -163,6 +159,12 @@ impl ConfigCommand {
         let value = json!({ "file": name, "valid": true, "pools": pools, "providers": providers, "warnings": warnings });
         invocation.printer.result(&text, &name, &value)
     }
+}
+
+fn policy(config: &Config) -> Result<Policy, Failure> {
+    let path = config.health_policy.as_deref().unwrap_or(Path::new("server.health_policy_text"));
+    Policy::compile_file(&path.display().to_string(), &config.fleet.policy_yaml, 0)
+        .map_err(Failure::invalid_file)
 }
 
 /// Returns a warning for each missing TLS file. These are not errors, because the files may exist

@@ -176,6 +176,16 @@ impl Printer {
         self.line(text.trim_end())
     }
 
+    /// Prints a YAML file as it is, or as JSON if that format is selected.
+    pub(crate) fn document(&mut self, yaml: &str) -> Result<(), Failure> {
+        if self.format != Format::Json {
+            return self.text(yaml);
+        }
+        let value = serde_saphyr::from_str::<Value>(yaml)
+            .map_err(|error| Failure::refused(format!("cannot convert the file to JSON: {error}")))?;
+        self.value(&value)
+    }
+
     /// Prints one item of a stream, as a line of JSON or as a YAML document.
     pub(crate) fn item(&mut self, value: &Value) -> Result<(), Failure> {
         if self.format == Format::Yaml {

@@ -49,7 +49,7 @@ impl Action {
         Self::NAMES.iter().find(|(known, _)| *known == name).map(|(_, action)| *action)
     }
 
-    fn name(self) -> &'static str {
+    pub(super) fn name(self) -> &'static str {
         Self::NAMES.iter().find(|(_, action)| *action == self).map_or("", |(name, _)| name)
     }
 }

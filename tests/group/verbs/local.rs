@@ -42,6 +42,7 @@ async fn files(cli: &Cli<'_>) {
     fs::write(cli.folder().join("example.yaml"), text(&example, "")).unwrap();
     cli.shows("config validate example.yaml", json!({"valid": true, "pools": 2})).await;
     fs::write(cli.folder().join("policy.yaml"), POLICY).unwrap();
+    cli.shows("policy show", json!({"metadata": {"name": "built-in"}})).await;
     cli.shows("policy validate -f policy.yaml", json!({"rules": ["every-event"]})).await;
     let degraded = json!([{"rule": "every-event", "result": "HEALTH_STATUS_DEGRADED"}]);
     cli.shows("policy test -f policy.yaml", degraded).await;

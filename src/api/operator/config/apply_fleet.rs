@@ -69,7 +69,8 @@ async fn attempt(
     let present = fleet.spec().map_or_else(FleetSpec::default, |spec| FleetSpec::clone(spec));
     let (mut wanted, mut warnings) = wanted(request, fleet, &present)?;
     config_access::restore_secrets(&present, &mut wanted)?;
-    check_policy(&wanted, fleet.level())?;
+    let doubt = check_policy(&mut wanted, fleet.level())?;
+    warnings.extend(doubt.filter(|_| request.pools.is_empty()));
     if !scope.is_all() {
         pool_operator::check(&present, &wanted)?;
     }
@@ -188,8 +189,9 @@ fn wanted(
 }
 
 /// Checks that the health policy compiles, so that an invalid policy never enters the Raft log.
-fn check_policy(wanted: &FleetSpec, level: u32) -> Result<(), Status> {
-    let policy = Policy::compile(&wanted.policy_yaml, 0)
+/// Returns its warning.
+fn check_policy(wanted: &mut FleetSpec, level: u32) -> Result<Option<String>, Status> {
+    let policy = Policy::complete(&mut wanted.policy_yaml)
         .map_err(|error| Status::invalid_argument(format!("health policy: {error}")))?;
     if !Feature::Repairs.is_in(level) {
         policy.for_first_release().map_err(|reason| {
@@ -199,7 +201,7 @@ fn check_policy(wanted: &FleetSpec, level: u32) -> Result<(), Status> {
             ))
         })?;
     }
-    Ok(())
+    Ok(policy.warning())
 }
 
 /// Describes a new pool's size. Adds its cost if the price at its first provider is known from the

@@ -1,4 +1,4 @@
-//! `navarch policy`: validates and tests health policies offline.
+//! `navarch policy`: prints, validates and tests health policies offline.
 //!
 //! | file | contents |
 //! |---|---|
@@ -32,6 +32,8 @@ use crate::{
 /// `navarch policy ...`
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum PolicyCommand {
+    /// Print the built-in health policy, or a file's policy with the rules that it inherits
+    Show(FileArguments),
     /// Validate a health policy offline
     Validate(FileArguments),
     /// Show which rule matches each event and how long evaluation takes, offline
@@ -61,6 +63,7 @@ pub(crate) struct TestArguments {
 impl PolicyCommand {
     pub(crate) fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
         match self {
+            Self::Show(arguments) => invocation.printer.document(arguments.load()?.0.yaml()),
             Self::Validate(arguments) => validate(&arguments, invocation),
             Self::Test(arguments) => test(&arguments, invocation),
         }
@@ -104,6 +107,8 @@ fn validate(arguments: &FileArguments, invocation: &mut Invocation) -> Result<()
         "{name} is valid: {rules} rules{shadow_note}, estimated worst-case evaluation time \
          {max_cost_us} us per event"
     );
+    let warnings = Vec::from_iter(policy.warning());
+    warnings.iter().for_each(|warning| invocation.printer.warn(warning));
     let value = json!({
         "file": name,
         "valid": true,
@@ -112,6 +117,7 @@ fn validate(arguments: &FileArguments, invocation: &mut Invocation) -> Result<()
         "shadow_rules": shadow,
         "most_us": max_cost_us,
         "looks_at_history": policy.looks_back(),
+        "warnings": warnings,
     });
     invocation.printer.result(&text, &name, &value)
 }
