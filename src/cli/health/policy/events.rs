@@ -14,6 +14,8 @@ const FIRST_MS: u64 = 1_700_000_000_000;
 const FILE_LIMIT: FileLimit = FileLimit::mib(64, "use fewer events");
 /// Number of timed evaluations, which follow one warm-up evaluation.
 const ROUNDS: u32 = 100;
+/// How many events of a history get those rounds. Each later one is evaluated and timed once.
+const BENCHMARKED_EVENTS: u64 = 10;
 
 /// An event to test a policy against.
 #[derive(Clone, Debug, PartialEq)]
@@ -70,6 +72,11 @@ fn read_file(file: &str) -> Result<String, Failure> {
         .map_err(|error| Failure::usage(format!("cannot read {file}: {error}")))
 }
 
+/// Returns how often the event with this number, counted from 1, is evaluated for its timing.
+fn rounds_for(number: u64) -> u32 {
+    if number <= BENCHMARKED_EVENTS { ROUNDS } else { 1 }
+}
+
 /// A simulated node that reports events in sequence and keeps their history.
 #[derive(Default)]
 pub(super) struct Node {
@@ -97,12 +104,16 @@ impl Node {
                 .judge_after(&report, past)
                 .map_err(|error| Failure::usage(format!("event {}: {error}", self.reports - 1)))
         };
-        let verdict = judge()?;
+        let rounds = rounds_for(self.reports);
+        if rounds > 1 {
+            judge()?;
+        }
         let begun = clock.now();
-        for _ in 0..ROUNDS {
+        for _ in 1..rounds {
             std::hint::black_box(judge()?);
         }
-        let took = clock.now().since(begun) / ROUNDS;
+        let verdict = judge()?;
+        let took = clock.now().since(begun) / rounds;
         for event in &verdict.reported {
             self.history.add(*event);
         }
@@ -162,6 +173,11 @@ mod tests {
         let twice =
             ["2026-01-01T00:00:00Z", "2026-01-01T00:06:00Z", "2026-01-01T00:06:00Z"].map(at);
         assert_eq!(results(policy, &twice), ["", "", ""], "the same event counts once");
+    }
+
+    #[test]
+    fn long_history_is_evaluated_about_once_for_each_event() {
+        assert!((1..=100_000).map(rounds_for).sum::<u32>() < 102_000);
     }
 
     #[test]
