@@ -114,7 +114,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
 const BASE: [&str; 3] = ["fleet", "host", "proto"];
 
 /// For each low-level crate that may not use all of [`BASE`], the complete list of allowed
-/// dependencies.
+/// dependencies. Every crate may use `util`.
 const ALLOWED_AT_THE_BOTTOM: &[(&str, &[&str])] = &[
     ("agent-protocol", &["proto"]),
     ("cluster", &["host", "proto"]),
@@ -127,6 +127,7 @@ const ALLOWED_AT_THE_BOTTOM: &[(&str, &[&str])] = &[
     ("reboot", &[]),
     ("scheduler", &["host", "outbound", "proto"]),
     ("testing", &["proto"]),
+    ("util", &[]),
 ];
 
 /// Libraries that only some crates may use, so that their types do not spread.
@@ -236,7 +237,7 @@ fn crates_depend_only_on_allowed_crates() {
             _ => panic!("add {name} to the table of allowed dependencies"),
         };
         for used in package.normal_dependencies().filter_map(|used| used.strip_prefix("navarch-")) {
-            assert!(allowed.contains(&used), "{name} must not depend on {used}");
+            assert!(used == "util" || allowed.contains(&used), "{name} must not depend on {used}");
         }
     }
 }

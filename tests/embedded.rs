@@ -4,7 +4,7 @@ use std::{
     fs,
     path::Path,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicBool, Ordering},
         mpsc::{Receiver, RecvTimeoutError, Sender, channel},
     },
@@ -19,6 +19,7 @@ use navarch::{
     scaling::{Autoscaler, Decision, Needs, PoolView},
     server::{Options, Plugins, Server},
 };
+use navarch_host::Mutex;
 use tokio_util::sync::CancellationToken;
 
 const LIMIT: Duration = Duration::from_secs(30);
@@ -49,8 +50,8 @@ impl Autoscaler for Busy {
 
     fn decide(&self, view: &PoolView) -> Decision {
         // Sending on the channel fails only after the test has finished, so errors are ignored.
-        let _ = self.begins.lock().unwrap_or_else(PoisonError::into_inner).send(());
-        let end = self.ends.lock().unwrap_or_else(PoisonError::into_inner).recv_timeout(LIMIT);
+        let _ = self.begins.lock().send(());
+        let end = self.ends.lock().recv_timeout(LIMIT);
         if end == Err(RecvTimeoutError::Timeout) {
             self.stuck.store(true, Ordering::Relaxed);
         }
@@ -167,7 +168,8 @@ async fn start_reads_the_files_that_a_parsed_configuration_names() {
         ("min_nodes: 0", "user_data_file: boot.sh", "boot.sh"),
     ] {
         let config = config::parse(&FLEET.replace(old, new), file.to_str().unwrap()).unwrap();
-        let options = Options { data_dir: Some(directory.path().join("data")), ..Options::new(config) };
+        let options =
+            Options { data_dir: Some(directory.path().join("data")), ..Options::new(config) };
         let error = Server::start(options).await.err().unwrap().to_string();
         assert!(error.contains(directory.path().join(missing).to_str().unwrap()), "{error}");
     }

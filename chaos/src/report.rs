@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use clap::ValueEnum;
+use navarch_util::counted;
 use serde::{Deserialize, Serialize};
 
 /// The output format of a report.
@@ -41,8 +42,7 @@ pub fn text(report: &impl Report, format: Format) -> serde_json::Result<String> 
             }
             let verdict = match report.violations().len() {
                 0 => "no violation".to_owned(),
-                1 => "1 violation".to_owned(),
-                count => format!("{count} violations"),
+                count => counted(count, "violation"),
             };
             Ok(text + &verdict)
         }

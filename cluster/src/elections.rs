@@ -4,12 +4,10 @@
 //! group on slow disks would interrupt every election. Each election begins with a pre-vote, which
 //! this replica withholds for as long as it should wait. Waiting longer never weakens the lease.
 
-use std::{
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{sync::MutexGuard, time::Duration};
 
-use navarch_host::Instant;
+use navarch_host::{Instant, Mutex};
+use navarch_util::doubled;
 use openraft::async_runtime::watch::WatchReceiver as _;
 
 use crate::context::Context;
@@ -23,7 +21,7 @@ const SYNCS_PER_ELECTION: u32 = 3;
 /// The longest wait for those syncs, so that one stalled sync does not delay elections for long.
 const MAX_SYNC_WAIT: Duration = Duration::from_secs(10);
 /// How often the wait after a failed election doubles.
-const MAX_DOUBLINGS: u64 = 3;
+const MAX_DOUBLINGS: u32 = 3;
 
 /// What this replica remembers of recent elections.
 #[derive(Debug, Default)]
@@ -56,7 +54,7 @@ impl Elections {
     }
 
     fn history(&self) -> MutexGuard<'_, History> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 
@@ -75,7 +73,8 @@ pub(crate) fn may_campaign(context: &Context) -> bool {
 
 /// Returns how long an election gets to finish after this replica has synced its vote.
 fn wait_after_vote(sync: Duration, failed: u64, lease: Duration) -> Duration {
-    let backoff = lease * ((1 << failed.min(MAX_DOUBLINGS)) - 1);
+    let backoff =
+        doubled(lease, u32::try_from(failed).unwrap_or(u32::MAX).min(MAX_DOUBLINGS)) - lease;
     (sync * SYNCS_PER_ELECTION).min(MAX_SYNC_WAIT) + backoff
 }
 

@@ -1,6 +1,7 @@
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use futures::FutureExt as _;
+use navarch_host::Mutex;
 use openraft::{Config, SnapshotPolicy};
 use tokio::sync::mpsc;
 
@@ -172,12 +173,7 @@ impl GroupStart {
     }
 
     async fn start_raft(&self, identity: &GroupIdentity) -> Result<Group, StartError> {
-        let state_machine = self
-            .state_machine
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .take()
-            .ok_or(StartError::Cancelled)?;
+        let state_machine = self.state_machine.lock().take().ok_or(StartError::Cancelled)?;
         let applier = Applier::new(
             state_machine,
             self.context.levels.group(),

@@ -12,7 +12,7 @@ use std::{
 };
 
 use bytes::Bytes;
-use navarch_host::{Instant, lock};
+use navarch_host::Instant;
 
 use crate::{context::Context, state_machine::Applier, status::GroupStatus};
 
@@ -105,7 +105,7 @@ pub(crate) fn compare(context: &Context) {
              see \"The replicas disagree\" in docs/runbook.md"
         )),
     };
-    let mut known = lock(&context.state_check.mismatch);
+    let mut known = context.state_check.mismatch.lock();
     if let (None, Some(mismatch)) = (&*known, &mismatch) {
         tracing::error!("{mismatch}");
     }

@@ -11,13 +11,9 @@ mod dates;
 mod files;
 mod init;
 
-use std::{
-    io,
-    path::PathBuf,
-    sync::{Arc, PoisonError, RwLock},
-};
+use std::{io, path::PathBuf, sync::Arc};
 
-use navarch_host::{FileLimit, Stream};
+use navarch_host::{FileLimit, Mutex, Stream};
 use rustls::{
     ClientConfig, RootCertStore, ServerConfig,
     client::WebPkiServerVerifier,
@@ -70,7 +66,7 @@ pub enum TlsError {
 /// CA.
 pub(crate) struct PeerTls {
     files: TlsFiles,
-    loaded: RwLock<Loaded>,
+    loaded: Mutex<Loaded>,
 }
 
 #[derive(Clone)]
@@ -84,7 +80,7 @@ struct Loaded {
 impl PeerTls {
     /// Loads the files and checks that the key matches the certificate.
     pub(crate) fn load(files: &TlsFiles) -> Result<Self, TlsError> {
-        let loaded = RwLock::new(Loaded::from(&Pem::read(files)?, files)?);
+        let loaded = Mutex::new(Loaded::from(&Pem::read(files)?, files)?);
         Ok(Self { files: files.clone(), loaded })
     }
 
@@ -95,7 +91,7 @@ impl PeerTls {
             return Ok(false);
         }
         let loaded = Loaded::from(&pem, &self.files)?;
-        *self.loaded.write().unwrap_or_else(PoisonError::into_inner) = loaded;
+        *self.loaded.lock() = loaded;
         Ok(true)
     }
 
@@ -114,7 +110,7 @@ impl PeerTls {
     }
 
     fn loaded(&self) -> Loaded {
-        self.loaded.read().unwrap_or_else(PoisonError::into_inner).clone()
+        self.loaded.lock().clone()
     }
 }
 

@@ -1,9 +1,6 @@
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::MutexGuard, time::Duration};
 
+use navarch_host::Mutex;
 use navarch_proto::peer;
 
 /// The disk and certificate health that a replica reports to its peers. A value of 0 means unknown.
@@ -57,18 +54,18 @@ pub(crate) struct AllVitals {
 impl AllVitals {
     /// Locks and returns this replica's certificate load errors.
     pub(crate) fn certificate_problems(&self) -> MutexGuard<'_, Vec<String>> {
-        self.certificate_problems.lock().unwrap_or_else(PoisonError::into_inner)
+        self.certificate_problems.lock()
     }
 
     /// Locks and returns the peers' reports. A report is `None` if the last call to that peer
     /// failed.
     pub(crate) fn reports(&self) -> MutexGuard<'_, BTreeMap<u64, Option<PeerReport>>> {
-        self.reports.lock().unwrap_or_else(PoisonError::into_inner)
+        self.reports.lock()
     }
 
     /// Records the duration of a call to a peer, or `None` if the call failed.
     pub(crate) fn record_round_trip(&self, id: u64, took: Option<Duration>) {
-        let mut all = self.round_trips.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.round_trips.lock();
         let Some(took) = took else { return drop(all.remove(&id)) };
         let samples = all.entry(id).or_default();
         samples.insert(0, took);
@@ -76,27 +73,27 @@ impl AllVitals {
     }
 
     pub(crate) fn round_trip(&self, id: u64) -> Option<Duration> {
-        let all = self.round_trips.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = self.round_trips.lock();
         all.get(&id).filter(|samples| samples.len() == ROUND_TRIP_SAMPLES)?.iter().min().copied()
     }
 
     pub(crate) fn set_own(&self, vitals: Vitals) {
-        *self.own.lock().unwrap_or_else(PoisonError::into_inner) = Some(vitals);
+        *self.own.lock() = Some(vitals);
     }
 
     pub(crate) fn own(&self) -> Option<Vitals> {
-        *self.own.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.own.lock()
     }
 
     pub(crate) fn of(&self, id: u64) -> Option<Vitals> {
-        self.others.lock().unwrap_or_else(PoisonError::into_inner).get(&id).copied()
+        self.others.lock().get(&id).copied()
     }
 
     /// Records a peer's disk and certificate health. If the peer reported none, its previous values
     /// are kept.
     pub(crate) fn remember(&self, id: u64, reported: Option<&peer::Vitals>) {
         if let Some(reported) = reported {
-            let mut others = self.others.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut others = self.others.lock();
             others.insert(id, Vitals::from(reported));
         }
     }

@@ -1,5 +1,6 @@
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 
+use navarch_host::Mutex;
 use tokio::sync::Notify;
 
 /// Lets the agent's loops request a report of health check results, and delays that report after a
@@ -105,6 +106,6 @@ impl CheckRequests {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }

@@ -51,7 +51,7 @@ impl Outcome {
 
 /// Truncates `text` to at most [`MAX_TEXT`] bytes, at a character boundary.
 pub(super) fn truncate(mut text: String) -> String {
-    text.truncate(text.floor_char_boundary(MAX_TEXT));
+    navarch_util::truncate(&mut text, MAX_TEXT);
     text
 }
 

@@ -1,13 +1,10 @@
 //! The agent's credential. The agent authenticates with its startup token, which may be shared with
 //! other nodes, until the control plane accepts a per-node secret.
 
-use std::{
-    io,
-    path::Path,
-    sync::{PoisonError, RwLock, RwLockReadGuard},
-};
+use std::{io, path::Path, sync::MutexGuard};
 
 use navarch_client::{CallError, Client};
+use navarch_host::Mutex;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use secrecy::SecretString;
 use tonic::Code;
@@ -24,7 +21,7 @@ pub(super) struct Credential {
 
 struct SecretState {
     files: SecretFiles,
-    current: RwLock<NodeSecret>,
+    current: Mutex<NodeSecret>,
 }
 
 /// A per-node secret and a client that authenticates with it.
@@ -52,7 +49,7 @@ impl Credential {
             let files = SecretFiles::new(folder);
             let (secret, is_accepted) = files.read_or_make().map_err(unusable)?;
             let current = credential.with_secret(secret, is_accepted).map_err(unusable)?;
-            credential.node_secret = Some(SecretState { files, current: RwLock::new(current) });
+            credential.node_secret = Some(SecretState { files, current: Mutex::new(current) });
         }
         Ok(credential)
     }
@@ -152,12 +149,12 @@ impl Credential {
 }
 
 impl SecretState {
-    fn read(&self) -> RwLockReadGuard<'_, NodeSecret> {
-        self.current.read().unwrap_or_else(PoisonError::into_inner)
+    fn read(&self) -> MutexGuard<'_, NodeSecret> {
+        self.current.lock()
     }
 
     fn write(&self, change: impl FnOnce(&mut NodeSecret)) {
-        change(&mut self.current.write().unwrap_or_else(PoisonError::into_inner));
+        change(&mut self.current.lock());
     }
 }
 

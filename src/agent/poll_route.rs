@@ -1,8 +1,8 @@
 //! Tracks the replica on which the command poll waits.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
-use navarch_host::Instant;
+use navarch_host::{Instant, Mutex};
 use tokio::sync::Notify;
 
 /// Ends the current command poll when a heartbeat fails or is answered by a different replica,
@@ -23,7 +23,7 @@ impl PollRoute {
 
     /// Records the replica that answered a heartbeat, or `None` if it failed.
     pub(super) fn follow(&self, endpoint: Option<&Arc<str>>) {
-        let mut last = self.endpoint.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.endpoint.lock();
         if endpoint.is_none() || last.as_ref().is_some_and(|last| Some(last) != endpoint) {
             self.restart();
         }

@@ -1,7 +1,7 @@
 //! Long polls for commands. The agent detects a dead replica by its heartbeats, not by HTTP/2
 //! pings.
 
-use std::{sync::PoisonError, time::Duration};
+use std::time::Duration;
 
 use navarch_client::{CallOptions, rpc::PollCommands};
 use navarch_proto::api::{NodeCommand, PollCommandsRequest};
@@ -22,7 +22,7 @@ const INTERVALS_BETWEEN_RECONNECTS: u32 = 4;
 pub(super) fn reconnect(shared: &Shared) {
     let (route, now) = (&shared.poll_route, shared.clock.now());
     let pause = shared.settings().heartbeat * INTERVALS_BETWEEN_RECONNECTS;
-    let mut moved_at = route.moved_at.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut moved_at = route.moved_at.lock();
     if moved_at.is_none_or(|at| now.since(at) >= pause) {
         tracing::info!(
             "reconnecting, because this replica serves more than its share of the agents"

@@ -1,8 +1,8 @@
 //! Tracks when the leader wants reports of GPU processes, and how long the GPUs have been idle.
 
-use std::{sync::Mutex, time::Duration};
+use std::time::Duration;
 
-use navarch_host::{Instant, lock};
+use navarch_host::{Instant, Mutex};
 use navarch_proto::api::GpuMetrics;
 use tokio::sync::Notify;
 
@@ -24,18 +24,18 @@ impl ProcessReports {
     /// Applies the interval in a heartbeat's response. A value of 0 ends the frequent reports.
     pub(super) fn set_interval(&self, interval_ms: u32) {
         let interval = Duration::from_millis(interval_ms.into()).max(MIN_INTERVAL);
-        *lock(&self.interval) = (interval_ms > 0).then_some(interval);
+        *self.interval.lock() = (interval_ms > 0).then_some(interval);
     }
 
     pub(super) fn interval(&self) -> Option<Duration> {
-        *lock(&self.interval)
+        *self.interval.lock()
     }
 
     /// Notes a sample, and returns for how long the GPUs have been idle. Unknown is not idle.
     pub(super) fn idle_time(&self, gpus: &[GpuMetrics], now: Instant) -> Duration {
         let is_idle =
             |gpu: &GpuMetrics| gpu.known_utilization().is_some_and(|percent| percent <= 0.0);
-        let mut since = lock(&self.idle_since);
+        let mut since = self.idle_since.lock();
         *since = (!gpus.is_empty() && gpus.iter().all(is_idle)).then(|| since.unwrap_or(now));
         since.map_or(Duration::ZERO, |since| now.since(since))
     }

@@ -4,6 +4,7 @@ use navarch_client::{Answer, Backoff, CallError, CallOptions, rpc::RegisterNode}
 use navarch_fleet::{REPAIR_WAIT_LABEL, UNREAD_GPUS_LABEL, limits::MAX_LABELS};
 use navarch_host::Instant;
 use navarch_proto::api::{GpuInfo, NodeMetadata, RegisterNodeRequest, RegisterNodeResponse};
+use navarch_util::truncated;
 use thiserror::Error;
 use tonic::Code;
 
@@ -255,7 +256,7 @@ async fn request(shared: &Shared, registered: &Registered) -> RegisterNodeReques
         labels.insert(UNREAD_GPUS_LABEL.to_owned(), count.to_string());
     }
     if let Some(reason) = registered.repair_wait.as_ref().filter(|_| labels.len() < MAX_LABELS) {
-        labels.insert(REPAIR_WAIT_LABEL.to_owned(), reason.chars().take(200).collect());
+        labels.insert(REPAIR_WAIT_LABEL.to_owned(), truncated(&reason, 200).to_owned());
     }
     let facts = System::new(config.proc_dir.clone()).facts();
     let internal_ip = match shared.client().endpoints().first() {

@@ -1,7 +1,8 @@
 //! Skips health reports that contain nothing new.
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 
+use navarch_host::Mutex;
 use navarch_proto::api::{HealthStatus, ReportHealthRequest};
 
 /// An unchanged report is still sent once in this many health check intervals.
@@ -33,7 +34,7 @@ impl Default for RepeatedReports {
 
 impl RepeatedReports {
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Returns whether `report` can be skipped. During an outage, a healthy report can be skipped

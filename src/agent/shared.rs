@@ -2,14 +2,14 @@ use std::{
     future::Future,
     path::PathBuf,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, MutexGuard,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
 };
 
 use navarch_client::{CallError, Client, Failure};
-use navarch_host::Clock;
+use navarch_host::{Clock, Mutex};
 use navarch_proto::api::{NodeConfig, NoticeSet};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
@@ -201,23 +201,23 @@ impl Shared {
     }
 
     pub(super) fn notice_set(&self) -> Option<NoticeSet> {
-        self.notice_set.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.notice_set.lock().clone()
     }
 
     /// Stores the cloud's current interruption and maintenance notices, and requests a health
     /// report that contains them.
     pub(super) fn set_notice_set(&self, notices: NoticeSet) {
-        *self.notice_set.lock().unwrap_or_else(PoisonError::into_inner) = Some(notices);
+        *self.notice_set.lock() = Some(notices);
         self.check_requests.request_notices();
     }
 
     /// Returns the error that prevents listing GPU processes, if that error is blocking a repair.
     pub(super) fn repair_wait(&self) -> Option<String> {
-        self.repair_wait.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.repair_wait.lock().clone()
     }
 
     pub(super) fn set_repair_wait(&self, reason: Option<String>) {
-        *self.repair_wait.lock().unwrap_or_else(PoisonError::into_inner) = reason;
+        *self.repair_wait.lock() = reason;
     }
 
     /// Applies the interval from a heartbeat response. A value of 0 keeps the current interval.
@@ -297,13 +297,13 @@ impl Shared {
     /// Records a fatal error and stops all loops.
     pub(super) fn fail(&self, error: AgentError) {
         tracing::error!(node = self.config.node_id, %error, "stopping the agent after a fatal error");
-        *self.failure.lock().unwrap_or_else(PoisonError::into_inner) = Some(error);
+        *self.failure.lock() = Some(error);
         self.stop.cancel();
     }
 
     /// Takes the fatal error that stopped the agent, if any.
     pub(super) fn take_failure(&self) -> Option<AgentError> {
-        self.failure.lock().unwrap_or_else(PoisonError::into_inner).take()
+        self.failure.lock().take()
     }
 
     /// Sleeps for `duration`. Returns `false` if the agent stops first.
@@ -312,7 +312,7 @@ impl Shared {
     }
 
     fn lock(&self) -> MutexGuard<'_, Settings> {
-        self.settings.lock().unwrap_or_else(PoisonError::into_inner)
+        self.settings.lock()
     }
 }
 

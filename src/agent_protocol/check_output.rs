@@ -5,6 +5,7 @@
 //! table. They print a row in up to three pieces: the size and type, the out-of-place columns and
 //! the in-place columns. Log lines can appear between the pieces, without a space before them.
 
+use navarch_util::counted;
 use serde_json::Value;
 
 /// The line that agents put in place of the middle of a long output.
@@ -121,8 +122,7 @@ fn wrong_values(text: &str) -> CheckOutput {
 
 fn counted_wrong_values(count: f64) -> CheckOutput {
     let count = whole(count.ceil());
-    let plural = if count == 1 { "" } else { "s" };
-    CheckOutput::Wrong(format!("the check found {count} wrong value{plural}"))
+    CheckOutput::Wrong(format!("the check found {}", counted(count, "wrong value")))
 }
 
 fn number(cell: &str) -> Option<f64> {

@@ -9,6 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use navarch_proto::api::{HealthEvent, HealthEventType, HealthWatchSystem};
+use navarch_util::truncated;
 
 /// Name of the event metric that holds DCGM's unmodified result. Agents of 0.2.0 do not set it.
 const RESULT: &str = "dcgm_result";
@@ -160,7 +161,7 @@ impl Incident {
 /// warning here, because that agent does not know whether the link was ever up.
 pub fn upgrade_dcgm_event(event: &HealthEvent) -> Option<Vec<HealthEvent>> {
     let result = event.metrics.get(HEALTH).filter(|_| !event.metrics.contains_key(RESULT))?;
-    let message = &event.message[..event.message.floor_char_boundary(MAX_MESSAGE)];
+    let message = truncated(&event.message, MAX_MESSAGE);
     let (system, text) = message.strip_prefix("DCGM: ")?.split_once(": ")?;
     let incidents = Incident::parse(event.gpu_index, system, result, text);
     let upgraded = incidents.iter().take(MAX_UPGRADED).enumerate().map(|(number, incident)| {

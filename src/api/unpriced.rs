@@ -1,6 +1,7 @@
 //! Reports machines without their own price, whose cost is unknown or an upper bound.
 
 use navarch_fleet::{EXTERNAL_PROVIDER, FleetState, LogTime, Price, UPPER_BOUND_NOTE};
+use navarch_util::plural;
 
 /// A billed instance, or a node of an external pool.
 pub(crate) struct BilledMachine<'a> {
@@ -80,10 +81,10 @@ impl HourlyCost {
 
 /// Returns a clause stating that a cost total excludes `count` machines without a price.
 fn left_out(count: usize) -> String {
-    match count {
-        1 => "leaves out 1 machine that has no price".to_owned(),
-        _ => format!("leaves out {count} machines that have no price"),
-    }
+    format!(
+        "leaves out {count} {} no price",
+        plural(count, "machine that has", "machines that have")
+    )
 }
 
 /// Returns the warnings about cost budgets over machines without their own price.

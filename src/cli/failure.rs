@@ -119,10 +119,8 @@ impl Failure {
         // A replica's error may contain untrusted text, so unprintable characters are removed.
         // Newlines are kept, because configuration errors are listed one per line.
         let text = format!("cannot {what}: {error}");
-        let text = text.replace(
-            |letter: char| navarch_outbound::is_unprintable(letter) && letter != '\n',
-            " ",
-        );
+        let text = text
+            .replace(|letter: char| navarch_util::is_unprintable(letter) && letter != '\n', " ");
         let has_remedy = kind == FailureKind::NotFound && text.contains("`navarch ");
         let failure = Self::new(kind, text);
         match next_step(kind).filter(|_| !has_remedy) {

@@ -9,11 +9,9 @@ use navarch_client::{
 };
 use navarch_fleet::EventKind;
 use navarch_proto::api::ListNodesRequest;
+use navarch_util::one_line;
 
-use super::{
-    invocation::Invocation,
-    output::{message, one_line_of},
-};
+use super::{invocation::Invocation, output::message};
 
 /// Timeout for looking up pool names. It is short, so that the lookup does not delay a command for
 /// long while the replicas are down.
@@ -22,7 +20,7 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 /// Returns a clause that proposes the nearest known name, or nothing if none is similar.
 pub(crate) fn suggestion<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> String {
     let nearest = navarch_config::nearest(name, &Vec::from_iter(known));
-    nearest.map(|name| one_line_of(&format!("; did you mean `{name}`?"))).unwrap_or_default()
+    nearest.map(|name| one_line(&format!("; did you mean `{name}`?"))).unwrap_or_default()
 }
 
 /// Warns about each value of a command's `--pool` that the group does not know.

@@ -2,13 +2,10 @@
 
 use navarch_client::rpc::GetOccupancy;
 use navarch_proto::api::{GetOccupancyRequest, NodeOccupancy};
+use navarch_util::one_line;
 use tonic::Code;
 
-use super::{
-    failure::Failure,
-    invocation::Invocation,
-    output::{message, one_line_of},
-};
+use super::{failure::Failure, invocation::Invocation, output::message};
 
 /// The maximum number of nodes per request.
 const BATCH: usize = 10_000;
@@ -44,7 +41,7 @@ pub(crate) async fn print_at_stake(nodes: &[String], invocation: &Invocation) {
         _ => None,
     };
     let lines: Vec<String> = all.iter().filter_map(line).collect();
-    lines.iter().take(MAX_LINES).for_each(|line| message(&one_line_of(line)));
+    lines.iter().take(MAX_LINES).for_each(|line| message(&one_line(line)));
     if lines.len() > MAX_LINES {
         message(&format!("{} more nodes may be running jobs", lines.len() - MAX_LINES));
     }

@@ -13,9 +13,10 @@ use navarch_proto::{
     timestamp::from_unix_ms,
 };
 use navarch_store::backup::{FileError, PartialFile};
+use navarch_util::counted;
 use serde_json::{Map, Value, json};
 
-use crate::{failure::Failure, invocation::Invocation, output::counted};
+use crate::{failure::Failure, invocation::Invocation};
 
 /// `navarch support-bundle`
 #[derive(Clone, Debug, Args)]

@@ -1,5 +1,7 @@
 use std::time::Duration;
 
+use navarch_util::doubled;
+
 /// The lower bound of the delays of a [`Backoff`].
 #[derive(Clone, Copy, Debug)]
 pub enum MinDelay {
@@ -55,9 +57,9 @@ impl Backoff {
     /// Records a failure and returns the delay before the next attempt. `random` is uniformly
     /// distributed between 0 and 1.
     pub fn next_delay(&mut self, random: f64) -> Duration {
-        let doublings = (self.failures / self.failures_per_doubling).min(16);
+        let doublings = self.failures / self.failures_per_doubling;
         self.failures = self.failures.saturating_add(1);
-        let max = self.first.saturating_mul(1 << doublings).min(self.longest);
+        let max = doubled(self.first, doublings).min(self.longest);
         let min = match self.min_delay {
             MinDelay::Fixed(min) => min,
             MinDelay::Percent(percent) => max / 100 * percent,

@@ -3,6 +3,7 @@ use std::{collections::BTreeSet, future::Future, ops::Range, sync::Arc, time::Du
 use bytes::Bytes;
 use http::{HeaderValue, Request};
 use navarch_host::{ClientKind, Instant};
+use navarch_util::doubled;
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt as _};
 
@@ -198,7 +199,7 @@ impl<'a> Call<'a> {
     /// Returns the timeout for one attempt. The timeout doubles each time that all replicas have
     /// been tried, so that a slow request can eventually finish.
     fn attempt_timeout(&self) -> Duration {
-        self.options.attempt_timeout.saturating_mul(1 << self.rounds.min(8))
+        doubled(self.options.attempt_timeout, self.rounds.min(8))
     }
 
     /// Records the reply's leader hint, and converts a retryable reply into an error.

@@ -2,13 +2,14 @@ use std::{
     future::Future,
     pin::pin,
     sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
     time::Duration,
 };
 
 use bytes::Bytes;
 use h2::{Ping, PingPong, client};
-use navarch_host::{Clock, Instant, Spawner, Unvectored};
+use navarch_host::{Clock, Instant, Mutex, Spawner, Unvectored};
+use navarch_util::doubled;
 use tokio::{
     io::{AsyncRead, AsyncWrite},
     sync::Notify,
@@ -79,8 +80,8 @@ impl Keepalive {
     /// consecutive connection that was abandoned before its first ping was acknowledged, so that a
     /// busy replica is not repeatedly mistaken for a dead one.
     pub(super) fn after(period: Duration, early_closes: u32) -> Self {
-        let doubled = Self::least(period).saturating_mul(1 << early_closes.min(8));
-        Self { period, first: doubled.min(Self::most(period)), idle_limit: None }
+        let first = doubled(Self::least(period), early_closes.min(8)).min(Self::most(period));
+        Self { period, first, idle_limit: None }
     }
 
     fn least(period: Duration) -> Duration {
@@ -128,7 +129,7 @@ impl State {
     /// Locks the record of the current silent period, clearing it if data has arrived since it
     /// began.
     fn silence(&self) -> MutexGuard<'_, Option<Silence>> {
-        let mut silence = self.silence.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut silence = self.silence.lock();
         silence.take_if(|silence| silence.received != self.received());
         silence
     }

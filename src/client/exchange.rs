@@ -2,6 +2,7 @@ use bytes::{Bytes, BytesMut};
 use h2::{Reason, RecvStream, client::SendRequest};
 use http::{HeaderMap, Method, Request, StatusCode, response};
 use navarch_proto::frame::MAX_FRAME;
+use navarch_util::truncated;
 use tonic::{Code, Status};
 
 use super::{
@@ -178,6 +179,6 @@ fn without_grpc(status: StatusCode, body: &[u8]) -> Status {
         | StatusCode::GATEWAY_TIMEOUT => Code::Unavailable,
         _ => Code::Unknown,
     };
-    let text: String = String::from_utf8_lossy(body).chars().take(200).collect();
+    let text = truncated(&String::from_utf8_lossy(body), 200).to_owned();
     Status::new(code, format!("HTTP status {status} without a gRPC status: {text}"))
 }

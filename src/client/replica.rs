@@ -5,6 +5,7 @@ use std::{
 };
 
 use navarch_host::{ClientKind, Instant};
+use navarch_util::doubled;
 
 use super::{
     address::Address,
@@ -110,7 +111,7 @@ impl Health {
             return;
         }
         let doublings = self.failures.fetch_add(1, Ordering::Relaxed).min(MAX_DOUBLINGS);
-        let until = self.ms(now + self.failure_cooldown * (1 << doublings));
+        let until = self.ms(now + doubled(self.failure_cooldown, doublings));
         self.suspect_until_ms.store(until, Ordering::Relaxed);
     }
 

@@ -1,11 +1,11 @@
 use std::{
     io,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
     time::Duration,
 };
 
 use futures::{FutureExt as _, future::Shared};
-use navarch_host::{ClientKind, Clock, Network, Spawner};
+use navarch_host::{ClientKind, Clock, Mutex, Network, Spawner};
 use rustls::{AlertDescription, InvalidMessage, pki_types::ServerName};
 use tokio::sync::oneshot;
 use tokio_rustls::TlsConnector;
@@ -121,7 +121,7 @@ impl Slot {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -1,9 +1,9 @@
 use std::{
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
 };
 
-use navarch_host::FileLimit;
+use navarch_host::{FileLimit, Mutex};
 use rustls::{
     ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme,
     client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
@@ -45,7 +45,7 @@ impl ClientTls {
     /// Reloads the CA file and returns the configuration for a new connection. The previous CAs
     /// stay in use if the file is missing, half written, or a pipe, which cannot be read twice.
     pub(super) fn for_new_connection(&self) -> Arc<ClientConfig> {
-        let mut current = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.current.lock();
         let (known, in_use) = &mut *current;
         if let Some(file) = self.file.as_ref().filter(|file| file.is_file())
             && let Some(pem) = FileLimit::DEFAULT.read(file).ok().filter(|pem| pem != known)

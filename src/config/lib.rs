@@ -87,8 +87,8 @@ pub use alert::template::AlertTemplate;
 pub use extra::ExtraConfig;
 #[doc(hidden)]
 pub use load::{
-    load_text, load_whole, parse_fleet_with, read_block, read_config, read_policy,
-    read_source, read_text,
+    load_text, load_whole, parse_fleet_with, read_block, read_config, read_policy, read_source,
+    read_text,
 };
 #[doc(hidden)]
 pub use navarch_fleet::{configured_price as price, market_of};

@@ -2,6 +2,7 @@
 
 use navarch_fleet::RepairAction;
 use navarch_proto::fleet::{FleetSpec, Settings};
+use navarch_util::excerpt;
 
 use crate::{
     access::{
@@ -24,11 +25,7 @@ use crate::{
         },
     },
     scheduler::{self, notifier::NOTIFIER},
-    syntax::{
-        duration::format_millis,
-        section::{Section, shown},
-        yaml::Yaml,
-    },
+    syntax::{duration::format_millis, section::Section, yaml::Yaml},
 };
 
 /// Maximum size of a health policy file, in bytes. It matches the policy compiler's limit.
@@ -175,7 +172,7 @@ fn standalone_repairs(server: &Section<'_>, key: &str) -> Option<Vec<String>> {
     let valid = STANDALONE_REPAIRS.map(RepairAction::name).join("` and `");
     for (position, repair) in repairs.iter().enumerate() {
         let message = match RepairAction::named(repair) {
-            None => format!("unknown repair `{}`; valid repairs are `{valid}`", shown(repair)),
+            None => format!("unknown repair `{}`; valid repairs are `{valid}`", excerpt(repair)),
             Some(action) if !STANDALONE_REPAIRS.contains(&action) => format!(
                 "`{repair}` needs a provider, and no provider manages a standalone node; valid \
                  repairs are `{valid}`"

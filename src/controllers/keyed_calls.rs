@@ -1,6 +1,6 @@
 use std::{
     collections::BTreeSet,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
 };
 
 use futures::{
@@ -8,7 +8,7 @@ use futures::{
     future::{BoxFuture, FutureExt as _},
     stream::FuturesUnordered,
 };
-use navarch_host::{Clock, Instant};
+use navarch_host::{Clock, Instant, Mutex};
 
 /// The keys that have a call in flight. Controllers that share this set never call concurrently for
 /// the same key, so their notifications about a node stay in order.
@@ -28,7 +28,7 @@ impl<L> Clone for BusyKeys<L> {
 
 impl<L> BusyKeys<L> {
     fn lock(&self) -> MutexGuard<'_, BTreeSet<L>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

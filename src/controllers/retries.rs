@@ -1,6 +1,7 @@
 use std::{collections::BTreeMap, time::Duration};
 
 use navarch_host::{Instant, SharedRng};
+use navarch_util::doubled;
 
 /// Initial delay before a retry.
 const FIRST_PAUSE: Duration = Duration::from_secs(1);
@@ -38,7 +39,7 @@ impl<K: Ord> Retries<K> {
     /// Records a failure, schedules the retry and returns the number of consecutive failures.
     pub(crate) fn failed(&mut self, key: K, now: Instant) -> u32 {
         let attempts = self.attempts(&key);
-        let pause = FIRST_PAUSE.saturating_mul(2_u32.saturating_pow(attempts)).min(LONGEST_PAUSE);
+        let pause = doubled(FIRST_PAUSE, attempts).min(LONGEST_PAUSE);
         self.failed_with_delay(key, now, pause)
     }
 

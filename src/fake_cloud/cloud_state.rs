@@ -1,10 +1,10 @@
 use std::{
     collections::HashSet,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
     time::Duration,
 };
 
-use navarch_host::{Clock, Spawner};
+use navarch_host::{Clock, Mutex, Spawner};
 use navarch_provider::{
     InstanceType, Machine,
     fake::{
@@ -373,6 +373,6 @@ impl CloudState {
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.lock()
     }
 }

@@ -1,8 +1,9 @@
 use std::fmt::Display;
 
 use navarch_proto::api::{FieldChange, FleetEvent};
+use navarch_util::truncated;
 
-use crate::{ids::PoolName, limits::MAX_REASON_BYTES, text::cut, time::LogTime};
+use crate::{ids::PoolName, limits::MAX_REASON_BYTES, time::LogTime};
 
 macro_rules! event_kinds {
     ($($(#[$doc:meta])+ $name:ident = $text:literal;)+) => {
@@ -306,7 +307,7 @@ impl Event {
 
     /// Sets the event's reason, truncated to the size limit.
     pub(crate) fn reason(mut self, reason: &str) -> Self {
-        cut(reason, MAX_REASON_BYTES).clone_into(&mut self.0.reason);
+        truncated(reason, MAX_REASON_BYTES).clone_into(&mut self.0.reason);
         self
     }
 

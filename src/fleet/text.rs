@@ -3,6 +3,7 @@
 use std::{fmt::Display, sync::Arc};
 
 use imbl::OrdSet;
+use navarch_util::truncated;
 
 /// Maximum interned strings. Further strings are stored per record, so arbitrary input cannot grow
 /// the set.
@@ -29,14 +30,9 @@ impl SharedTexts {
     }
 }
 
-/// Truncates `text` to at most `limit` bytes, at a character boundary.
-pub(crate) fn cut(text: &str, limit: usize) -> &str {
-    &text[..text.floor_char_boundary(limit)]
-}
-
 /// Returns a truncated copy of `text` for storage. An empty string allocates nothing.
 pub(crate) fn stored(text: &str, limit: usize) -> Arc<str> {
-    if text.is_empty() { Arc::default() } else { Arc::from(cut(text, limit)) }
+    if text.is_empty() { Arc::default() } else { Arc::from(truncated(text, limit)) }
 }
 
 /// Joins the first `most` names and counts the others, like `a, b and 2 more`.
@@ -61,12 +57,5 @@ mod tests {
             texts.share(&number.to_string());
         }
         assert_eq!(texts.0.len(), MAX_SHARED);
-    }
-
-    #[test]
-    fn stored_text_is_truncated_at_a_utf8_character_boundary() {
-        assert_eq!(cut("aä", 2), "a");
-        assert_eq!(cut("aä", 3), "aä");
-        assert_eq!(cut("a", 9), "a");
     }
 }

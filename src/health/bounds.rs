@@ -1,4 +1,5 @@
 use navarch_proto::api::{HealthEvent, ReportHealthRequest};
+use navarch_util::truncated;
 
 use super::ReportError;
 
@@ -47,7 +48,7 @@ fn check_event(position: usize, event: &HealthEvent) -> Result<(), ReportError> 
             [("name", name.len(), MAX_METRIC_NAME), ("value", value.len(), MAX_METRIC_VALUE)]
         {
             if bytes > limit {
-                let metric = name.chars().take(40).collect();
+                let metric = truncated(name, 40).to_owned();
                 return Err(ReportError::MetricTooLong { position, metric, what, bytes, limit });
             }
         }

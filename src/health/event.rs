@@ -5,6 +5,7 @@ use cel::common::{
     value::Val,
 };
 use navarch_proto::api::{HealthEvent, HealthEventType, HealthWatchSystem};
+use navarch_util::truncated;
 
 use super::xid::{self, XidActions};
 
@@ -45,7 +46,7 @@ pub(super) fn to_map<'a>(event: &'a HealthEvent, actions: &XidActions) -> Box<dy
         ("gpu_index", Box::new(CelInt::from(i64::from(event.gpu_index)))),
         ("gpu_uuid", text(&event.gpu_uuid)),
         ("metrics", Box::new(CelMap::from(metrics))),
-        ("message", text(&event.message[..event.message.floor_char_boundary(MAX_MESSAGE)])),
+        ("message", text(truncated(&event.message, MAX_MESSAGE))),
         ("timestamp", Box::new(CelString::from(timestamp(event)))),
         ("xid", Box::new(CelMap::from(xid))),
     ];

@@ -1,6 +1,7 @@
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use navarch_fleet::{Feature, FleetState, LogTime, Node};
+use navarch_host::Mutex;
 use navarch_proto::{api::ReportHealthRequest, fleet::RecordVerdict};
 
 use super::{
@@ -126,7 +127,7 @@ impl HealthEvaluator {
 
     fn compiled(&self, fleet: &FleetState) -> Compiled {
         let revision = fleet.policy_revision();
-        let mut compiled = self.compiled.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut compiled = self.compiled.lock();
         if let Some(known) = compiled.as_ref().filter(|one| one.policy.revision() == revision) {
             return known.clone();
         }

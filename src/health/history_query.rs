@@ -1,4 +1,4 @@
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use cel::{
     Env,
@@ -7,6 +7,7 @@ use cel::{
 };
 use navarch_config::{format_millis, nearest, parse_duration};
 use navarch_fleet::limits::RETAIN_HISTORY_MS;
+use navarch_host::Mutex;
 use navarch_proto::api::HealthEventType;
 
 use super::event::{KINDS, type_name};
@@ -77,11 +78,11 @@ impl HistoryQueries {
 
     /// Takes the collected queries. A query's index is the number in its variable name.
     pub(super) fn take(&self) -> Vec<HistoryQuery> {
-        std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut *self.0.lock())
     }
 
     fn number(&self, query: HistoryQuery) -> Result<usize, String> {
-        let mut queries = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut queries = self.0.lock();
         if let Some(number) = queries.iter().position(|known| *known == query) {
             return Ok(number);
         }

@@ -366,14 +366,18 @@ fn verdict_for_xid(policy: &Policy, code: u32) -> navarch_proto::api::HealthStat
         metrics: [("xid_code".to_owned(), code.to_string())].into(),
         ..Default::default()
     };
-    let report = navarch_proto::api::ReportHealthRequest { events: vec![event], ..Default::default() };
+    let report =
+        navarch_proto::api::ReportHealthRequest { events: vec![event], ..Default::default() };
     policy.judge(&report).unwrap().events
 }
 
 #[test]
 fn file_with_only_xid_actions_changes_those_xids_and_keeps_the_built_in_rules() {
     let built_in = Policy::compile("", 0).unwrap();
-    for text in ["xid_actions: {48: none}", r#"{"metadata": {"name": "a: b"}, "xid_actions": {"48": "inspect"}}"#] {
+    for text in [
+        "xid_actions: {48: none}",
+        r#"{"metadata": {"name": "a: b"}, "xid_actions": {"48": "inspect"}}"#,
+    ] {
         let mut stored = text.to_owned();
         let policy = Policy::complete(&mut stored).unwrap();
         assert!(policy.rule_names().eq(built_in.rule_names()) && policy.warning().is_none());
@@ -386,14 +390,18 @@ fn file_with_only_xid_actions_changes_those_xids_and_keeps_the_built_in_rules() 
             assert_eq!(is_same, code != 48, "XID {code}");
         }
     }
-    for text in ["xid_actions: {}", "xid_actions: {48: never}", "xid_actions: {48: none}\nrules: []"] {
+    for text in
+        ["xid_actions: {}", "xid_actions: {48: never}", "xid_actions: {48: none}\nrules: []"]
+    {
         assert!(Policy::compile(text, 0).is_err(), "{text}");
     }
 }
 
 #[test]
 fn policy_under_which_xid_79_is_no_fault_has_a_warning() {
-    let rule = |condition: &str, rest: &str| format!("rules: [{{name: a, condition: '{condition}', {rest}}}]");
+    let rule = |condition: &str, rest: &str| {
+        format!("rules: [{{name: a, condition: '{condition}', {rest}}}]")
+    };
     for (text, expected) in [
         (String::new(), None),
         (rule("event.metrics.xid_code == 79", "result: unhealthy"), None),

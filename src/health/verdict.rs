@@ -5,6 +5,7 @@ use navarch_proto::{
     api::{DecidingEvent, HealthCheckResult, HealthStatus},
     fleet::{HealthFinding, RecordVerdict, ReportedEvent, RuleRemark, RuleRemarkKind},
 };
+use navarch_util::shortened;
 
 /// The result of evaluating a health report.
 #[derive(Clone, Debug, PartialEq)]
@@ -161,16 +162,7 @@ const MAX_LINE: usize = 512;
 
 /// Replaces control characters with spaces and truncates the text to `MAX_LINE` bytes.
 pub(super) fn one_line(text: &str) -> String {
-    let clean = |letter: char| if letter.is_control() { ' ' } else { letter };
-    let mut line = String::with_capacity(text.len().min(MAX_LINE));
-    for letter in text.chars().map(clean) {
-        if line.len() + letter.len_utf8() > MAX_LINE - '\u{2026}'.len_utf8() {
-            line.push('\u{2026}');
-            break;
-        }
-        line.push(letter);
-    }
-    line
+    navarch_util::one_line(&shortened(text, MAX_LINE))
 }
 
 /// Ranks a status by severity. The protobuf enum values have the same order, but only by

@@ -1,12 +1,12 @@
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
     time::Duration,
 };
 
 use tokio::sync::oneshot;
 
-use crate::instant::Instant;
+use crate::{Mutex, instant::Instant};
 
 /// How often `advance` yields to other tasks at each deadline. This limits how many tasks can wake
 /// each other in turn before time moves on.
@@ -110,7 +110,7 @@ impl FakeClock {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

@@ -54,7 +54,7 @@ pub use unvectored::Unvectored;
 #[doc(hidden)]
 pub use self::{
     client_kind::ClientKind, environment::TOKEN_VARIABLES, file_limit::FileLimit, hex::hex,
-    lock::lock, open_files::raise_open_files, plain_text::plain_text,
+    lock::Mutex, open_files::raise_open_files, plain_text::plain_text,
 };
 
 #[allow(deprecated, reason = "re-exports of deprecated aliases")]

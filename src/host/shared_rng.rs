@@ -1,9 +1,8 @@
-use std::{
-    fmt,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{fmt, sync::Arc};
 
 use rand::{Rng, RngExt as _, SeedableRng as _, rngs::StdRng};
+
+use crate::Mutex;
 
 /// A random number generator that simulations can seed for reproducibility. It is cheap to clone.
 #[derive(Clone)]
@@ -49,9 +48,7 @@ impl SharedRng {
     fn draw<T>(&self, draw: impl FnOnce(&mut dyn Rng) -> T) -> T {
         match &self.0 {
             Source::System => draw(&mut rand::rng()),
-            Source::Seeded(source) => {
-                draw(&mut *source.lock().unwrap_or_else(PoisonError::into_inner))
-            }
+            Source::Seeded(source) => draw(&mut *source.lock()),
         }
     }
 }

@@ -3,8 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use navarch_outbound::{is_unprintable, quote};
+use navarch_outbound::quote;
 use navarch_proto::fleet::{AccessRule, Issuer};
+use navarch_util::one_line;
 use serde_json::Value;
 use tonic::Status;
 
@@ -42,7 +43,7 @@ impl Expected<'_> {
         let valid_for_ms = self.remaining_ms(claims)?;
         let text = |name| claim(claims, name).as_str().filter(|text| !text.is_empty());
         let subject = text("sub").ok_or_else(|| wrong(claims, "sub", "the user's ID"))?;
-        let name = text(&self.issuer.name_claim).unwrap_or(subject).replace(is_unprintable, " ");
+        let name = one_line(text(&self.issuer.name_claim).unwrap_or(subject));
         let rules = &self.issuer.rules;
         let Some(rule) = rules.iter().find(|rule| has(claim(claims, &rule.claim), &rule.has))
         else {

@@ -12,7 +12,7 @@ mod signature;
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex},
 };
 
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
@@ -109,7 +109,7 @@ impl IdentityProviders {
     }
 
     fn provider(&self, issuer: &Issuer) -> Result<Arc<Provider>, Status> {
-        let mut by_name = self.by_name.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut by_name = self.by_name.lock();
         if let Some(known) = by_name.get(&issuer.name).filter(|known| known.issuer == *issuer) {
             return Ok(Arc::clone(known));
         }

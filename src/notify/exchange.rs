@@ -2,6 +2,7 @@ use std::time::Duration;
 
 use navarch_host::Clock;
 use navarch_outbound::{Body, causes, read_body};
+use navarch_util::one_line;
 use reqwest::{RequestBuilder, Response, StatusCode, header::LOCATION};
 use serde::Deserialize;
 
@@ -104,7 +105,7 @@ fn error_text(body: &[u8]) -> String {
 /// Truncates external text and replaces unprintable characters, so that it is safe to log.
 pub(super) fn quote(text: &[u8]) -> String {
     let text = String::from_utf8_lossy(&text[..text.len().min(QUOTE_LIMIT)]);
-    let shown: String = text.replace(navarch_outbound::is_unprintable, " ");
+    let shown = one_line(&text);
     let shown = shown.trim();
     if shown.is_empty() { "(empty)".to_owned() } else { shown.to_owned() }
 }

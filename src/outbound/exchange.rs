@@ -1,6 +1,7 @@
 use std::time::Duration;
 
 use navarch_host::Clock;
+use navarch_util::one_line;
 use reqwest::{
     RequestBuilder, Response, StatusCode,
     header::{DATE, HeaderMap, LOCATION, RETRY_AFTER},
@@ -120,7 +121,7 @@ pub fn quote(text: &[u8]) -> String {
 /// Like [`quote`], with a limit of `bytes`.
 pub fn quote_up_to(text: &[u8], bytes: usize) -> String {
     let text = String::from_utf8_lossy(&text[..text.len().min(bytes)]);
-    let shown: String = text.replace(crate::is_unprintable, " ");
+    let shown = one_line(&text);
     if shown.trim().is_empty() { "(empty)".to_owned() } else { shown }
 }
 

@@ -149,12 +149,6 @@ pub fn causes(error: &dyn Error) -> String {
     text
 }
 
-/// Returns whether a character in untrusted text could manipulate a display: controls, line
-/// separators, and the overrides and isolates of Unicode's bidirectional algorithm (UAX #9).
-pub fn is_unprintable(character: char) -> bool {
-    character.is_control() || matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
-}
-
 /// The old name of [`TransportError`].
 #[deprecated(since = "0.3.0", note = "renamed to `TransportError`")]
 pub type Loss = TransportError;

@@ -1,7 +1,6 @@
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, PoisonError},
-};
+use std::collections::BTreeMap;
+
+use navarch_host::Mutex;
 
 use super::ProviderError;
 
@@ -27,9 +26,9 @@ impl CallCounts {
             Err(ProviderError::Unreachable(_)) => "unreachable",
             Err(ProviderError::Unanswered(_) | ProviderError::Ambiguous(_)) => "ambiguous",
         };
-        let mut counts = self.counts.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut counts = self.counts.lock();
         *counts.entry((provider.to_owned(), result)).or_default() += 1;
-        let mut failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut failures = self.failures.lock();
         let earlier =
             failures.insert(provider.to_owned(), None).flatten().map_or(0, |(count, _)| count);
         // Only rejected and unanswered calls count as failures. Other errors, such as a lack of
@@ -48,7 +47,7 @@ impl CallCounts {
     /// Describes the failure of the last call to `provider`, if it was refused or got no usable
     /// response.
     pub fn failure(&self, provider: &str) -> Option<String> {
-        let failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
+        let failures = self.failures.lock();
         Some(match failures.get(provider)?.as_ref()? {
             (1, error) => format!("the last call to provider {provider} failed: {error}"),
             (count, error) => {
@@ -60,18 +59,18 @@ impl CallCounts {
     /// Returns the number of consecutive failed calls to `provider`, or `None` before the first
     /// call.
     pub fn failures_in_a_row(&self, provider: &str) -> Option<u64> {
-        let failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
+        let failures = self.failures.lock();
         Some(failures.get(provider)?.as_ref().map_or(0, |(count, _)| *count))
     }
 
     /// Clears the recorded failures, which are outdated once another replica has been the leader.
     pub fn forget_failures(&self) {
-        self.failures.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        self.failures.lock().clear();
     }
 
     /// Returns the call counts, keyed by provider and result.
     pub fn all(&self) -> BTreeMap<(String, &'static str), u64> {
-        self.counts.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.counts.lock().clone()
     }
 }
 

@@ -3,11 +3,10 @@
 use std::{
     collections::{BTreeMap, btree_map::Entry},
     path::PathBuf,
-    sync::{Mutex, PoisonError},
     time::Duration,
 };
 
-use navarch_host::{Clock, Instant};
+use navarch_host::{Clock, Instant, Mutex};
 use navarch_outbound::{Reply, exchange};
 use navarch_outbound::{Trust, client_on_socket};
 use navarch_proto::fleet::ProviderSpec;
@@ -336,7 +335,7 @@ impl NotFoundTracker {
     /// Fails during the grace period, because the machine may be too new to be visible.
     pub(super) fn note(&self, id: &str, clock: &Clock) -> Result<(), ProviderError> {
         let now = clock.now();
-        let mut since = self.since.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut since = self.since.lock();
         if since.len() >= MAX_TRACKED {
             since.clear();
         }
@@ -353,7 +352,7 @@ impl NotFoundTracker {
 
     /// Records that the cloud found the machine, which resets its grace period.
     pub(super) fn seen(&self, id: &str) {
-        self.since.lock().unwrap_or_else(PoisonError::into_inner).remove(id);
+        self.since.lock().remove(id);
     }
 }
 

@@ -1,7 +1,6 @@
-use std::{
-    collections::BTreeSet,
-    sync::{Mutex, PoisonError},
-};
+use std::collections::BTreeSet;
+
+use navarch_host::Mutex;
 
 /// The IDs of the machines that a cloud last listed as powered off.
 #[derive(Default)]
@@ -9,7 +8,7 @@ pub(crate) struct StoppedMachines(Mutex<BTreeSet<String>>);
 
 impl StoppedMachines {
     pub(crate) fn record(&self, id: &str, is_stopped: bool) {
-        let mut ids = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut ids = self.0.lock();
         if is_stopped {
             ids.insert(id.to_owned());
         } else {
@@ -18,6 +17,6 @@ impl StoppedMachines {
     }
 
     pub(crate) fn contains(&self, id: &str) -> bool {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).contains(id)
+        self.0.lock().contains(id)
     }
 }

@@ -21,6 +21,7 @@ pub use drift::drift_changes;
 pub use info::{info, nodes_info, progress};
 use navarch_fleet::{FleetState, Node, Now};
 use navarch_proto::fleet::proposal::Kind;
+use navarch_util::counted;
 pub use request::{Prepared, RequestError, max_unavailable, prepare};
 pub use windows::window_wait;
 
@@ -47,5 +48,5 @@ fn count(number: usize) -> u32 {
 
 /// Formats a count with its noun, such as `1 node` or `3 nodes`.
 fn nodes(number: usize) -> String {
-    format!("{number} node{}", if number == 1 { "" } else { "s" })
+    counted(number, "node")
 }

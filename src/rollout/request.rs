@@ -12,6 +12,7 @@ use navarch_proto::{
     fleet::{RolloutSpec, StartRollout},
 };
 use navarch_provider::drift::Drift;
+use navarch_util::truncated;
 use thiserror::Error;
 
 use crate::{IsBusy, nodes, preview::preview, windows};
@@ -139,7 +140,7 @@ fn expected_driver(given: &str) -> Result<String, RequestError> {
 }
 
 fn short(text: &str) -> &str {
-    &text[..text.floor_char_boundary(MAX_REASON_BYTES)]
+    truncated(text, MAX_REASON_BYTES)
 }
 
 /// Parses `--action` into the action's name and, for `run:NAME`, the program's name.

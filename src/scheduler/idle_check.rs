@@ -7,6 +7,7 @@ use std::{
 };
 
 use navarch_proto::fleet::JobBackoff;
+use navarch_util::doubled_ms;
 
 use crate::{PoolWork, SchedulerNode, WaitingWork, fit::Fit, unit::units};
 
@@ -158,7 +159,7 @@ impl Observation {
         let idle_ms = idle_ms.filter(|_| !job.work.iter().any(|work| work.is_delayed));
         self.enough_idle_since_ms =
             idle_ms.map(|ms| self.enough_idle_since_ms.unwrap_or(now_ms).max(ms));
-        let doubled = |ms: u64, times: u32| ms.saturating_mul(1 << times.min(MAX_DOUBLINGS));
+        let doubled = |ms: u64, times: u32| doubled_ms(ms, times.min(MAX_DOUBLINGS));
         let failures = self.backoff.failures;
         let is_overdue = self
             .enough_idle_since_ms

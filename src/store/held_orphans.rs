@@ -1,11 +1,9 @@
 //! Orphaned machines that are not terminated automatically because there are too many. The orphans
 //! controller records them, and an operator approves their termination through the API.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::BTreeMap, sync::MutexGuard};
 
+use navarch_host::Mutex;
 use navarch_proto::api::OrphanInfo;
 
 /// The orphaned machines of each provider that this leader has listed: those that await an
@@ -79,6 +77,6 @@ impl HeldOrphans {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Listing>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

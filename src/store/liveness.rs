@@ -4,11 +4,12 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
 };
 
 use imbl::OrdMap;
 use navarch_fleet::{FleetState, LastSeen, LogTime, Node, NodeNumber};
+use navarch_host::Mutex;
 use navarch_proto::{
     api::{GpuMetrics, NodeMetrics},
     fleet::Settings,
@@ -330,7 +331,7 @@ impl Liveness {
     }
 
     fn lock(&self) -> MutexGuard<'_, Memory> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.lock()
     }
 }
 

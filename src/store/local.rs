@@ -1,6 +1,6 @@
 use std::{
     collections::VecDeque,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
     time::Duration,
 };
 
@@ -9,7 +9,7 @@ use bytes::Bytes;
 use navarch_cluster::{
     Applied, Leadership, MembershipError, ProposeError, ReadError, ReplicaId, StateMachine,
 };
-use navarch_host::{Clock, Instant};
+use navarch_host::{Clock, Instant, Mutex};
 use tokio::sync::watch;
 
 use super::Consensus;
@@ -140,7 +140,7 @@ impl LocalGroup {
     }
 
     fn lock(&self) -> MutexGuard<'_, Core> {
-        self.core.lock().unwrap_or_else(PoisonError::into_inner)
+        self.core.lock()
     }
 }
 

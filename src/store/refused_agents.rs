@@ -1,7 +1,6 @@
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::BTreeMap, sync::MutexGuard};
+
+use navarch_host::Mutex;
 
 /// How long after its rejection an agent is expected to retry. Agents back off for a minute at
 /// most.
@@ -26,6 +25,6 @@ impl RefusedAgents {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, u64>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

@@ -2,12 +2,13 @@ use std::{
     fmt,
     panic::{RefUnwindSafe, UnwindSafe},
     sync::{
-        Mutex, MutexGuard, OnceLock, PoisonError,
+        MutexGuard, OnceLock,
         atomic::{AtomicU64, Ordering},
     },
 };
 
 use navarch_fleet::FleetState;
+use navarch_host::Mutex;
 
 use crate::heartbeat_timing::{interval_hint_ms, timeout_ms};
 
@@ -91,7 +92,7 @@ impl RefusedConnections {
     }
 
     fn lock(&self) -> MutexGuard<'_, Reading> {
-        self.last.lock().unwrap_or_else(PoisonError::into_inner)
+        self.last.lock()
     }
 }
 

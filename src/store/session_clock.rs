@@ -1,9 +1,6 @@
-use std::{
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::time::Duration;
 
-use navarch_host::{Clock, Instant};
+use navarch_host::{Clock, Instant, Mutex};
 
 /// Limits how fast the replicated clock is adjusted toward the wall clock: by at most 1% of the
 /// elapsed time. A wall-clock jump therefore does not make deadlines expire immediately.
@@ -51,13 +48,13 @@ impl SessionClock {
         let lead = if lead > LARGE_LEAD { lead } else { Duration::ZERO };
         let reading =
             Reading { log_time: Duration::from_millis(log_time_ms), at: self.clock.now(), lead };
-        *self.reading.lock().unwrap_or_else(PoisonError::into_inner) = reading;
+        *self.reading.lock() = reading;
     }
 
     /// Returns the current time on the replicated clock, in milliseconds since the Unix epoch. The
     /// value never decreases within a leader session.
     pub fn now_ms(&self) -> u64 {
-        let mut reading = self.reading.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut reading = self.reading.lock();
         let now = self.clock.now();
         let elapsed = now.since(reading.at);
         let slew = elapsed / SLEW_DIVISOR;

@@ -1,17 +1,13 @@
 //! The last answers of each node's witnesses: its workload system and its agent. They exist only in
 //! the leader's memory, so jobs that start and end write nothing to the log.
 
-use std::{
-    collections::BTreeMap,
-    fmt,
-    sync::{Arc, Mutex},
-};
+use std::{collections::BTreeMap, fmt, sync::Arc};
 
 use navarch_fleet::{
     AgentTestimony, Cause, FleetState, LogTime, Node, NodeNumber, Observed, Occupancy,
     SchedulingState, Testimony,
 };
-use navarch_host::lock;
+use navarch_host::Mutex;
 use navarch_proto::api::GpuProcesses;
 
 use crate::liveness::Liveness;
@@ -30,43 +26,43 @@ pub struct Witnesses {
 impl Witnesses {
     /// Sets the source of the schedulers' answers.
     pub fn set_scheduler(&self, query: SchedulerQuery) {
-        *lock(&self.scheduler) = Some(query);
+        *self.scheduler.lock() = Some(query);
     }
 
     /// Records a webhook's answer.
     pub fn record_webhook(&self, node: NodeNumber, answer: Testimony) {
-        lock(&self.webhooks).insert(node, answer);
+        self.webhooks.lock().insert(node, answer);
     }
 
     /// Drops the webhooks' answers about all nodes except those that `keep` selects.
     pub fn retain_webhooks(&self, keep: impl Fn(NodeNumber) -> bool) {
-        lock(&self.webhooks).retain(|node, _| keep(*node));
+        self.webhooks.lock().retain(|node, _| keep(*node));
     }
 
     /// Records the GPU processes in a heartbeat.
     pub fn record_processes(&self, node: NodeNumber, processes: GpuProcesses, at: LogTime) {
-        lock(&self.agents).insert(node, (processes, at));
+        self.agents.lock().insert(node, (processes, at));
     }
 
     pub(crate) fn forget(&self, node: NodeNumber) {
-        lock(&self.agents).remove(&node);
+        self.agents.lock().remove(&node);
     }
 
     pub(crate) fn clear(&self) {
-        lock(&self.webhooks).clear();
-        lock(&self.agents).clear();
+        self.webhooks.lock().clear();
+        self.agents.lock().clear();
     }
 
     /// Returns the GPU processes in the node's last heartbeat.
     pub fn processes(&self, node: NodeNumber) -> Option<(GpuProcesses, LogTime)> {
-        lock(&self.agents).get(&node).cloned()
+        self.agents.lock().get(&node).cloned()
     }
 
     /// Returns the answer of the node's workload system, if it has one.
     fn of_system(&self, fleet: &FleetState, node: &Node, now: LogTime) -> Option<Testimony> {
         let unknown = |why: &str| Testimony::new(Occupancy::Unknown(why.to_owned()), now);
         if fleet.has_scheduler(node) {
-            let query = lock(&self.scheduler).clone();
+            let query = self.scheduler.lock().clone();
             let unpolled = || Testimony {
                 grace_ends: None,
                 ..unknown("the workload scheduler has not been polled yet")
@@ -78,7 +74,7 @@ impl Witnesses {
         let is_unasked = node.operation().is_some_and(|one| one.cause == Cause::Preflight)
             && !matches!(node.administrative, SchedulingState::Draining(_));
         (fleet.has_workload_system(node) && !is_unasked).then(|| {
-            let answer = lock(&self.webhooks).get(&node.number).cloned();
+            let answer = self.webhooks.lock().get(&node.number).cloned();
             answer.unwrap_or_else(|| unknown("the workload system has not been asked yet"))
         })
     }

@@ -3,6 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use navarch_util::truncated;
+
 pub(crate) type Guid = u64;
 
 /// The maximum number of links per device, because an InfiniBand port number is one byte.
@@ -118,7 +120,7 @@ fn records(text: &str) -> Result<BTreeMap<Guid, Record<'_>>, String> {
         let named_guid = || {
             let name = fields.split('"').nth(1).and_then(|name| name.split_once('-'));
             name.and_then(|(_, guid)| parse_guid(guid)).ok_or_else(|| {
-                let start: String = line.chars().take(60).collect();
+                let start = truncated(line, 60);
                 format!(
                     "line {number} ({start:?}) names no device such as \"S-0123456789abcdef\"; use \
                      the unchanged output of `ibnetdiscover` without options"

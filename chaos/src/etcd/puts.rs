@@ -1,10 +1,7 @@
-use std::{
-    process,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{process, sync::Arc, time::Duration};
 
 use http::uri::PathAndQuery;
+use navarch_host::Mutex;
 use prost::Message as _;
 use tonic::{Request, client::Grpc, transport::Channel};
 use tonic_prost::ProstCodec;
@@ -73,7 +70,7 @@ impl Puts {
                     }
                     let result = put(&mut grpc, format!("chaos-{run}-{worker}-{count}")).await;
                     let took = host.clock.now().since(begun);
-                    let mut found = found.lock().unwrap_or_else(PoisonError::into_inner);
+                    let mut found = found.lock();
                     match result {
                         Ok(()) => found.latencies.push(took),
                         Err(error) => found.failures.push(error),
@@ -84,7 +81,7 @@ impl Puts {
         for worker in workers.collect::<Vec<_>>() {
             worker.join().await;
         }
-        let mut found = found.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut found = found.lock();
         found.took = host.clock.now().since(started);
         Ok(std::mem::take(&mut *found))
     }

@@ -1,11 +1,8 @@
-use std::{
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use futures::StreamExt as _;
 use navarch_client::Client;
-use navarch_host::TaskHandle;
+use navarch_host::{Mutex, TaskHandle};
 use navarch_proto::api;
 use tokio_util::sync::CancellationToken;
 
@@ -36,7 +33,7 @@ impl EventWatcher {
 
     /// Returns the index of the last event received.
     pub fn last(&self) -> u64 {
-        let received = self.received.lock().unwrap_or_else(PoisonError::into_inner);
+        let received = self.received.lock();
         received.indices.last().copied().unwrap_or(received.since)
     }
 
@@ -44,23 +41,23 @@ impl EventWatcher {
     pub async fn stop(self) -> Watch {
         self.stop.cancel();
         self.task.join().await;
-        std::mem::take(&mut *self.received.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut *self.received.lock())
     }
 }
 
 async fn follow(host: Host, client: Client, received: Arc<Mutex<Watch>>) {
     loop {
         let since = {
-            let received = received.lock().unwrap_or_else(PoisonError::into_inner);
+            let received = received.lock();
             received.indices.last().copied().unwrap_or(received.since)
         };
         let request = api::WatchEventsRequest { since: Some(since), ..Default::default() };
         if let Ok(mut stream) = client.watch_events(request).await {
             while let Some(Ok(event)) = stream.next().await {
-                received.lock().unwrap_or_else(PoisonError::into_inner).indices.push(event.index);
+                received.lock().indices.push(event.index);
             }
         }
-        received.lock().unwrap_or_else(PoisonError::into_inner).resumed += 1;
+        received.lock().resumed += 1;
         host.clock.sleep(PAUSE).await;
     }
 }

@@ -1,9 +1,6 @@
-use std::{
-    collections::BTreeSet,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::BTreeSet, sync::MutexGuard};
 
-use navarch_host::Instant;
+use navarch_host::{Instant, Mutex};
 use rand::{RngExt as _, seq::IteratorRandom as _};
 use serde::Serialize;
 
@@ -172,7 +169,7 @@ impl History {
     }
 
     fn lock(&self) -> MutexGuard<'_, Record> {
-        self.record.lock().unwrap_or_else(PoisonError::into_inner)
+        self.record.lock()
     }
 }
 

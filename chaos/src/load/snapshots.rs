@@ -2,13 +2,13 @@ use std::{
     fs,
     path::{Path, PathBuf},
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicUsize, Ordering},
     },
     time::Duration,
 };
 
-use navarch_host::{Instant, TaskHandle};
+use navarch_host::{Instant, Mutex, TaskHandle};
 use tokio_util::sync::CancellationToken;
 
 use crate::{host::Host, proc::Group};
@@ -63,7 +63,7 @@ impl Snapshots {
         for task in self.tasks {
             task.join().await;
         }
-        std::mem::take(&mut *self.spans.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut *self.spans.lock())
     }
 }
 
@@ -88,7 +88,7 @@ async fn follow(
 /// Records that a snapshot is being written at `now`, by extending the period `spans[present]` or
 /// starting a new period. Returns the period's index.
 fn extend_span(spans: &Mutex<Vec<Span>>, present: Option<usize>, now: Instant) -> usize {
-    let mut spans = spans.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut spans = spans.lock();
     let at = present.unwrap_or_else(|| {
         spans.push(Span { since: now, until: now });
         spans.len() - 1

@@ -1,7 +1,7 @@
 use std::{
     process,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, MutexGuard,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
@@ -9,7 +9,7 @@ use std::{
 
 use futures::future::BoxFuture;
 use navarch_client::{CallOptions, Client, rpc::RegisterNode};
-use navarch_host::{Instant, TaskHandle};
+use navarch_host::{Instant, Mutex, TaskHandle};
 use navarch_proto::api;
 use tokio_util::sync::CancellationToken;
 
@@ -132,7 +132,7 @@ impl Drop for Stream {
 
 impl Shared {
     fn lock(&self) -> MutexGuard<'_, Acknowledged> {
-        self.results.lock().unwrap_or_else(PoisonError::into_inner)
+        self.results.lock()
     }
 }
 

@@ -1,10 +1,7 @@
-use std::{
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use navarch_client::{CallOptions, Client, rpc::RegisterNode};
-use navarch_host::{Instant, TaskHandle};
+use navarch_host::{Instant, Mutex, TaskHandle};
 use navarch_proto::api;
 use tokio_util::sync::CancellationToken;
 
@@ -53,7 +50,7 @@ impl Updates {
                     let begun = host.clock.now();
                     let outcome = register(&client, number).await;
                     let ended = host.clock.now();
-                    let mut results = results.lock().unwrap_or_else(PoisonError::into_inner);
+                    let mut results = results.lock();
                     match outcome {
                         Ok(()) => results.updates.push(Update { begun, ended }),
                         Err(error) => {
@@ -77,8 +74,7 @@ impl Updates {
         for task in self.tasks {
             task.join().await;
         }
-        let results =
-            std::mem::take(&mut *self.results.lock().unwrap_or_else(PoisonError::into_inner));
+        let results = std::mem::take(&mut *self.results.lock());
         match results.failure {
             None => Ok(results.updates),
             Some(problem) => Err(ChaosError::Tool { program: "a writer".to_owned(), problem }),

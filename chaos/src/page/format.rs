@@ -1,5 +1,7 @@
 use std::fmt::Write as _;
 
+use navarch_util::plural;
+
 /// Formats a number with thousands separators, such as `1,234,567`.
 pub(super) fn number(value: u64) -> String {
     let digits = value.to_string();
@@ -61,7 +63,7 @@ pub(super) fn moment(unix_ms: u64) -> String {
 
 /// Formats a count with a singular or plural noun, such as `1 run` or `2 runs`.
 pub(super) fn count(value: u64, one: &str, many: &str) -> String {
-    format!("{} {}", number(value), if value == 1 { one } else { many })
+    format!("{} {}", number(value), plural(value, one, many))
 }
 
 #[cfg(test)]

@@ -7,9 +7,9 @@ use std::{
         linux::net::SocketAddrExt as _,
         unix::net::{SocketAddr, UnixDatagram},
     },
-    sync::{Mutex, PoisonError},
 };
 
+use navarch_host::Mutex;
 use rand::RngExt as _;
 
 /// The ports that tests choose from. They are below the kernel's ephemeral range, so that an
@@ -67,7 +67,7 @@ fn reserve(port: u16) -> io::Result<()> {
     let name = SocketAddr::from_abstract_name(format!("navarch-test-port-{port}"))?;
     let reservation = UnixDatagram::bind_addr(&name)?;
     TcpListener::bind((Ipv4Addr::LOCALHOST, port))?;
-    let mut reservations = RESERVATIONS.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut reservations = RESERVATIONS.lock();
     if reservations.len() == MAX_RESERVATIONS {
         reservations.pop_front();
     }

@@ -1,7 +1,7 @@
 use std::{
     net::Ipv4Addr,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
 };
@@ -10,7 +10,7 @@ use bytes::{Bytes, BytesMut};
 use futures::{StreamExt as _, stream::FuturesUnordered};
 use h2::{Reason, RecvStream, SendStream, client, server};
 use http::{HeaderMap, Request, Response, Uri, response};
-use navarch_host::TaskHandle;
+use navarch_host::{Mutex, TaskHandle};
 use tokio::{
     net::{TcpListener, TcpStream},
     sync::watch,
@@ -103,7 +103,7 @@ impl Proxy {
 
     /// Returns the most recent connection error, or an empty string if there was none.
     pub fn last_error(&self) -> String {
-        self.shared.last_error.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.shared.last_error.lock().clone()
     }
 }
 
@@ -134,7 +134,7 @@ impl Shared {
         tokio::select! {
             _ = cut.wait_for(|cut| *cut) => {}
             ended = self.connection(socket) => if let Err(error) = ended {
-                *self.last_error.lock().unwrap_or_else(PoisonError::into_inner) = error.to_string();
+                *self.last_error.lock() = error.to_string();
             }
         }
     }

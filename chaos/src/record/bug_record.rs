@@ -1,8 +1,9 @@
+use navarch_util::shortened;
 use serde::{Deserialize, Serialize};
 
 /// Maximum number of characters of violation messages to show. Violations tend to repeat, so the
 /// first few suffice.
-const MAX_EVIDENCE_CHARS: usize = 300;
+const MAX_EVIDENCE_BYTES: usize = 300;
 
 /// Whether the test suite detected one deliberately injected bug.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
@@ -25,10 +26,7 @@ impl BugRecord {
     /// was missed.
     pub fn outcome(&self) -> String {
         match (self.found_by.is_empty(), self.gap.is_empty()) {
-            (false, _) if self.evidence.chars().count() > MAX_EVIDENCE_CHARS => {
-                self.evidence.chars().take(MAX_EVIDENCE_CHARS).chain(['…']).collect()
-            }
-            (false, _) => self.evidence.clone(),
+            (false, _) => shortened(&self.evidence, MAX_EVIDENCE_BYTES).into_owned(),
             (true, false) => format!("missed, a known gap: {}", self.gap),
             (true, true) => "missed".to_owned(),
         }

@@ -1,7 +1,4 @@
-use std::{
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use clap::Args;
 use navarch_client::{
@@ -9,6 +6,7 @@ use navarch_client::{
     rpc::{Heartbeat, RegisterNode},
 };
 use navarch_config::parse_duration;
+use navarch_host::Mutex;
 use navarch_proto::{api, timestamp::from_unix_ms};
 use serde::Serialize;
 use tokio_util::sync::CancellationToken;
@@ -90,7 +88,7 @@ pub async fn clocks(
         let results = Arc::clone(&results);
         tasks.push(host.spawner.spawn("clock", async move {
             let sent = sending.await;
-            results.lock().unwrap_or_else(PoisonError::into_inner).push(sent);
+            results.lock().push(sent);
         }));
     }
     let began_ms = host.clock.wall_ms();
@@ -104,7 +102,7 @@ pub async fn clocks(
     for task in tasks {
         task.join().await;
     }
-    let sent = std::mem::take(&mut *results.lock().unwrap_or_else(PoisonError::into_inner));
+    let sent = std::mem::take(&mut *results.lock());
     let acknowledged = sent.iter().map(|(_, count)| count).sum();
     let journals = evidence::group::journals(&group).await?;
     let heartbeats = sent.into_iter().map(|(heartbeats, _)| heartbeats).collect();

@@ -5,6 +5,7 @@ use std::{
 
 use clap::Args;
 use navarch_host::planted::VARIABLE;
+use navarch_util::truncated;
 use serde::Serialize;
 
 use super::{
@@ -226,7 +227,7 @@ impl Report for MutantsReport {
             let evidence = if found.is_empty() && !hunted.gap.is_empty() {
                 format!("known gap: {}", hunted.gap)
             } else {
-                hunted.evidence.chars().take(160).collect()
+                truncated(&hunted.evidence, 160).to_owned()
             };
             let took = format!("{:.0} s", hunted.took_s);
             vec![hunted.bug.clone(), found.join(", "), took, evidence]

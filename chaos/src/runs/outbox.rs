@@ -3,12 +3,13 @@ use std::{
     fs::OpenOptions,
     io::Write as _,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
     time::Duration,
 };
 
 use clap::Args;
 use navarch_config::parse_duration;
+use navarch_host::Mutex;
 use navarch_proto::{api, frame};
 use serde::Serialize;
 
@@ -245,7 +246,7 @@ impl ReportLog {
     }
 
     fn lock(&self) -> MutexGuard<'_, Acknowledged> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -1,6 +1,6 @@
 use std::{
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicU64, AtomicUsize, Ordering},
     },
     time::Duration,
@@ -9,7 +9,7 @@ use std::{
 use bytes::Bytes;
 use h2::client::{Builder, SendRequest};
 use http::{Request, header};
-use navarch_host::{Spawner, TaskHandle};
+use navarch_host::{Mutex, Spawner, TaskHandle};
 use navarch_proto::{api, frame};
 use rustix::{process, thread};
 use tokio::net::TcpStream;
@@ -123,7 +123,7 @@ impl Shared {
         };
         let ended: Option<Result<(), String>> = self.stop.run_until_cancelled(watched).await;
         if let Some(Err(why)) = ended {
-            self.failure.lock().unwrap_or_else(PoisonError::into_inner).get_or_insert(why);
+            self.failure.lock().get_or_insert(why);
         }
     }
 
@@ -156,6 +156,6 @@ impl Shared {
     }
 
     fn failure(&self) -> Option<String> {
-        self.failure.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.failure.lock().clone()
     }
 }

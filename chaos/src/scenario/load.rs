@@ -1,4 +1,4 @@
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 
 use navarch_host::{SharedRng, TaskHandle};
 use tokio_util::sync::CancellationToken;
@@ -116,7 +116,7 @@ impl ScenarioLoad {
             Self::ScalingLoad { recorder, issued, machines, stop, task } => {
                 stop.cancel();
                 task.join().await;
-                let issued = issued.lock().unwrap_or_else(PoisonError::into_inner).clone();
+                let issued = issued.lock().clone();
                 StoppedLoad::ScalingLoad { recorder, issued, machines }
             }
         }

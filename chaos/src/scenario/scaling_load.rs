@@ -1,13 +1,10 @@
-use std::{
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use navarch_client::{
     CallOptions, Client,
     rpc::{IssueCommand, ListInstances, ScalePool},
 };
-use navarch_host::SharedRng;
+use navarch_host::{Mutex, SharedRng};
 use navarch_proto::api;
 use tokio_util::sync::CancellationToken;
 
@@ -87,7 +84,7 @@ impl ScalingLoad {
             ..Default::default()
         };
         if let Ok(answer) = self.client.call::<IssueCommand>(request, &options).await {
-            let mut issued = self.issued.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut issued = self.issued.lock();
             issued.push((one.node_id.clone(), answer.message.command_id));
         }
     }

@@ -1,4 +1,6 @@
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
+
+use navarch_host::Mutex;
 
 /// The port on which simulated replicas serve their peers.
 pub(super) const PEER_PORT: u16 = 50052;
@@ -10,10 +12,10 @@ pub(super) struct Firewall(Arc<Mutex<Option<usize>>>);
 impl Firewall {
     /// Drops the packets of more than `bytes`, or none.
     pub(super) fn drop_above(&self, bytes: Option<usize>) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = bytes;
+        *self.0.lock() = bytes;
     }
 
     pub(super) fn drops(&self, bytes: usize) -> bool {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).is_some_and(|limit| bytes > limit)
+        self.0.lock().is_some_and(|limit| bytes > limit)
     }
 }

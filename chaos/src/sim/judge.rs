@@ -1,14 +1,11 @@
-use std::{
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::time::Duration;
 
 use navarch_client::{
     CallOptions, Client,
     rpc::{ChangeLevel, ListPools},
 };
 use navarch_fleet::HIGHEST_LEVEL;
-use navarch_host::SharedRng;
+use navarch_host::{Mutex, SharedRng};
 use navarch_proto::api;
 use tokio::sync::watch;
 
@@ -137,7 +134,7 @@ impl Judge {
         }
         let counts = history.counts();
         let mut fleet_results = invariants::judge(&FLEET_INVARIANTS, &evidence);
-        let seen: RevocationResults = seen.into_inner().unwrap_or_else(PoisonError::into_inner);
+        let seen: RevocationResults = seen.into_inner();
         fleet_results.extend(trial.into_iter().chain([seen.into_record()]));
         let mut violations = checked.beside(&history);
         // The invariants on client calls always have data to check, so an inconclusive result

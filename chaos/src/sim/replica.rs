@@ -2,14 +2,14 @@ use std::{
     fmt::Write as _,
     path::{Path, PathBuf},
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicBool, AtomicI64, AtomicU32, Ordering},
     },
     time::Duration,
 };
 
 use navarch_cluster::{FatalHook, Leadership, Limits, MemoryDisk, StorageKind};
-use navarch_host::Clock;
+use navarch_host::{Clock, Mutex};
 use navarch_server::{Host, Options, Plugins, Server};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -129,7 +129,7 @@ impl Replica {
             Err(error) => error,
         };
         self.trace.log(format_args!("{} stopped: {stopped}", self.name));
-        *self.state.stopped.lock().unwrap_or_else(PoisonError::into_inner) = Some(stopped);
+        *self.state.stopped.lock() = Some(stopped);
     }
 
     async fn serve(&self, options: Options) -> String {
@@ -137,8 +137,7 @@ impl Replica {
             Ok(server) => server,
             Err(error) => return error.to_string(),
         };
-        *self.state.leadership.lock().unwrap_or_else(PoisonError::into_inner) =
-            Some(server.leadership());
+        *self.state.leadership.lock() = Some(server.leadership());
         match server.serve(CancellationToken::new()).await {
             Ok(()) => "shutdown was requested".to_owned(),
             Err(error) => error.to_string(),
@@ -210,11 +209,11 @@ impl Replica {
 
     /// Asks the simulation to crash the replica, and to restart it after `downtime`.
     pub(super) fn request_crash(&self, downtime: Duration) {
-        *self.state.crash_request.lock().unwrap_or_else(PoisonError::into_inner) = Some(downtime);
+        *self.state.crash_request.lock() = Some(downtime);
     }
 
     pub(super) fn take_crash_request(&self) -> Option<Duration> {
-        self.state.crash_request.lock().unwrap_or_else(PoisonError::into_inner).take()
+        self.state.crash_request.lock().take()
     }
 
     /// Sets the offset of the replica's wall clock, in milliseconds.
@@ -234,17 +233,17 @@ impl Replica {
 
     /// Returns and clears the reason for an unexpected stop.
     pub(super) fn take_stopped(&self) -> Option<String> {
-        self.state.stopped.lock().unwrap_or_else(PoisonError::into_inner).take()
+        self.state.stopped.lock().take()
     }
 
     /// Returns whether the replica considers itself the leader.
     pub(super) fn leads(&self) -> bool {
-        let leadership = self.state.leadership.lock().unwrap_or_else(PoisonError::into_inner);
+        let leadership = self.state.leadership.lock();
         leadership.as_ref().is_some_and(|leadership| leadership.borrow().local)
     }
 
     /// Clears the replica's volatile state after its host has crashed.
     pub(super) fn crashed(&self) {
-        *self.state.leadership.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *self.state.leadership.lock() = None;
     }
 }

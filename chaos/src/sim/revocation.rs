@@ -1,12 +1,10 @@
-use std::{
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::time::Duration;
 
 use navarch_client::{
     CallOptions, Client, Rpc,
     rpc::{CreateToken, ReportPoolMetrics, RevokeToken},
 };
+use navarch_host::Mutex;
 use navarch_proto::api;
 use secrecy::SecretString;
 
@@ -82,7 +80,7 @@ impl RevocationCheck<'_> {
         for (replica, client) in &self.judge.replicas {
             let client = client.with_token(&token).ok()?;
             let changed = try_call::<ReportPoolMetrics>(&client, action()).await.is_some();
-            let mut seen = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut seen = self.seen.lock();
             seen.attempts += 1;
             if changed {
                 let violation =

@@ -1,11 +1,7 @@
-use std::{
-    path::PathBuf,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use navarch_fake_cloud::agents::{AgentOptions, SimulatedAgents};
-use navarch_host::{Clock, SharedRng, planted::Bug};
+use navarch_host::{Clock, Mutex, SharedRng, planted::Bug};
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -115,7 +111,7 @@ pub fn run_seed(options: &SeedOptions) -> Result<SeedOutcome, ChaosError> {
     );
     let mut cluster = SimCluster::new(sim, replicas, cloud_model, trace.clone());
     let simulated = run_to_completion(&mut cluster, &plan, &healed, &verdict)?;
-    let results = verdict.lock().unwrap_or_else(PoisonError::into_inner).take();
+    let results = verdict.lock().take();
     let results = results
         .ok_or_else(|| tool("the invariant check at the end of the simulation did not finish"))??;
     Ok(outcome(options.seed, &trace, simulated, results, cluster))
@@ -172,7 +168,7 @@ fn run_to_completion(
             cluster.heal_all();
             healed.send_replace(true);
         }
-        if verdict.lock().unwrap_or_else(PoisonError::into_inner).is_some() {
+        if verdict.lock().is_some() {
             return Ok(now);
         }
         cluster.step().map_err(tool)?;
@@ -244,7 +240,7 @@ async fn clients(
     let replicas = (0..REPLICAS).map(client).collect::<Result<_, ChaosError>>()?;
     let judge = Judge { host: host.clone(), replicas, hosts, cloud_model, rng, trace, healed };
     let results = judge.run().await;
-    *verdict.lock().unwrap_or_else(PoisonError::into_inner) = Some(results);
+    *verdict.lock() = Some(results);
     Ok(())
 }
 

@@ -3,9 +3,11 @@ use std::{
     fs::File,
     io::{self, BufWriter, Write as _},
     path::Path,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
     time::Duration,
 };
+
+use navarch_host::Mutex;
 
 /// A hash of every event in a simulation, used to detect nondeterminism. Can also log the events as
 /// text.
@@ -58,7 +60,7 @@ impl Trace {
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -1,9 +1,9 @@
 use std::{
     fs, io,
     path::{Path, PathBuf},
-    sync::{Mutex, PoisonError},
 };
 
+use navarch_host::Mutex;
 use navarch_proto::peer;
 use prost::Message as _;
 use uuid::Uuid;
@@ -64,7 +64,7 @@ impl IdentityFile {
     }
 
     pub(crate) fn get(&self) -> Identity {
-        self.identity.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.identity.lock().clone()
     }
 
     /// Durably records this store's cluster and replica IDs. The call is idempotent, and fails if
@@ -72,7 +72,7 @@ impl IdentityFile {
     pub(crate) fn claim(&self, cluster_id: &str, replica_id: u64) -> Result<(), StoreError> {
         let expected =
             Expected { cluster_id: Some(cluster_id.to_owned()), replica_id: Some(replica_id) };
-        let mut identity = self.identity.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut identity = self.identity.lock();
         check(&self.directory, &identity, &expected)?;
         let claimed = Identity {
             store_id: identity.store_id.clone(),

@@ -24,13 +24,13 @@ use std::{
     error::Error as _,
     path::Path,
     sync::{
-        Mutex, MutexGuard, OnceLock, PoisonError,
+        MutexGuard, OnceLock,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
 };
 
-use navarch_host::Instant;
+use navarch_host::{Instant, Mutex};
 use navarch_proto::peer;
 use tonic::Status;
 
@@ -132,11 +132,11 @@ impl Health {
     }
 
     pub(crate) fn lineage(&self) -> Option<peer::Lineage> {
-        self.lineage.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.lineage.lock().clone()
     }
 
     pub(crate) fn set_lineage(&self, lineage: peer::Lineage) {
-        *self.lineage.lock().unwrap_or_else(PoisonError::into_inner) = Some(lineage);
+        *self.lineage.lock() = Some(lineage);
     }
 
     fn record(&self, id: u64) -> PeerRecord {
@@ -144,7 +144,7 @@ impl Health {
     }
 
     fn peers(&self) -> MutexGuard<'_, BTreeMap<u64, PeerRecord>> {
-        self.peers.lock().unwrap_or_else(PoisonError::into_inner)
+        self.peers.lock()
     }
 }
 

@@ -1,9 +1,9 @@
 use std::{
     fs, io,
     path::{Path, PathBuf},
-    sync::{Mutex, PoisonError},
 };
 
+use navarch_host::Mutex;
 use navarch_proto::peer::LevelHold;
 use prost::Message as _;
 
@@ -39,13 +39,13 @@ impl HoldFile {
     }
 
     pub(super) fn get(&self) -> LevelHold {
-        self.hold.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.hold.lock().clone()
     }
 
     /// Stores the `reported` setting if its revision is newer than the stored one. On a tie, the
     /// setting that pins the feature level wins.
     pub(super) fn learn(&self, reported: &LevelHold) -> Result<(), StoreError> {
-        let mut hold = self.hold.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut hold = self.hold.lock();
         if (reported.revision, reported.held) <= (hold.revision, hold.held) {
             return Ok(());
         }

@@ -21,11 +21,12 @@ use std::{
     collections::BTreeMap,
     path::Path,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicU32, Ordering},
     },
 };
 
+use navarch_host::Mutex;
 use navarch_proto::peer;
 
 use self::hold_file::HoldFile;
@@ -70,12 +71,12 @@ impl Levels {
 
     /// Returns the latest build that replica `id` reported.
     pub(crate) fn of(&self, id: u64) -> Option<Build> {
-        self.others.lock().unwrap_or_else(PoisonError::into_inner).get(&id).cloned()
+        self.others.lock().get(&id).cloned()
     }
 
     /// Records the build that a peer reported. It is kept while the peer is unreachable.
     pub(crate) fn remember(&self, id: u64, build: Build) {
-        self.others.lock().unwrap_or_else(PoisonError::into_inner).insert(id, build);
+        self.others.lock().insert(id, build);
     }
 
     /// Returns this replica's copy of the operator's setting that pins the feature level.

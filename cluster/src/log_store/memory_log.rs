@@ -1,9 +1,11 @@
 use std::{
     collections::BTreeMap,
     io,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
     time::Duration,
 };
+
+use navarch_host::Mutex;
 
 use super::{
     cache::EntryCache,
@@ -57,11 +59,11 @@ impl MemoryDisk {
     }
 
     fn behavior(&self) -> MutexGuard<'_, DiskBehavior> {
-        self.behavior.lock().unwrap_or_else(PoisonError::into_inner)
+        self.behavior.lock()
     }
 
     fn lock(&self) -> MutexGuard<'_, Contents> {
-        self.contents.lock().unwrap_or_else(PoisonError::into_inner)
+        self.contents.lock()
     }
 }
 

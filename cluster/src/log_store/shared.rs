@@ -1,6 +1,6 @@
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 
-use navarch_host::Spawner;
+use navarch_host::{Mutex, Spawner};
 
 use super::{
     cache::EntryCache,
@@ -43,7 +43,7 @@ impl Shared {
     }
 
     pub(super) fn view(&self) -> MutexGuard<'_, View> {
-        self.view.lock().unwrap_or_else(PoisonError::into_inner)
+        self.view.lock()
     }
 
     /// Drops the disk reader, which releases the storage engine.
@@ -52,7 +52,7 @@ impl Shared {
     }
 
     fn disk(&self) -> MutexGuard<'_, Option<Arc<dyn LogRead>>> {
-        self.disk.lock().unwrap_or_else(PoisonError::into_inner)
+        self.disk.lock()
     }
 
     /// Replaces the disk reader with the wrapper that `wrap` returns.

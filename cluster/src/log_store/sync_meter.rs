@@ -1,12 +1,12 @@
 use std::{
     sync::{
-        Mutex, MutexGuard, PoisonError,
+        MutexGuard,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
 };
 
-use navarch_host::Instant;
+use navarch_host::{Instant, Mutex};
 
 /// Measures the log's syncs since it was opened.
 #[derive(Debug, Default)]
@@ -106,7 +106,7 @@ impl SyncMeter {
     }
 
     fn readings(&self) -> MutexGuard<'_, Readings> {
-        self.readings.lock().unwrap_or_else(PoisonError::into_inner)
+        self.readings.lock()
     }
 }
 

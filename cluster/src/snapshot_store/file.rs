@@ -4,11 +4,11 @@ use std::{
     io::{self, Read},
     os::unix::fs::FileExt as _,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
 };
 
 use bytes::Bytes;
-use navarch_host::Spawner;
+use navarch_host::{Mutex, Spawner};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 
@@ -142,7 +142,7 @@ impl SnapshotFile {
     }
 
     fn name(&self) -> MutexGuard<'_, Name> {
-        self.0.name.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.name.lock()
     }
 
     fn verify_body(&self, path: &Path) -> Result<(), StoreError> {
@@ -177,7 +177,7 @@ impl fmt::Debug for SnapshotFile {
 
 impl Drop for Inner {
     fn drop(&mut self) {
-        let name = self.name.get_mut().unwrap_or_else(PoisonError::into_inner);
+        let name = self.name.get_mut();
         if name.temporary
             && let Err(error) = fs::remove_file(&name.path)
         {

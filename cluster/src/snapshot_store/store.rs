@@ -3,12 +3,12 @@ use std::{
     fs, io,
     path::{Path, PathBuf},
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, MutexGuard,
         atomic::{AtomicU64, Ordering},
     },
 };
 
-use navarch_host::Spawner;
+use navarch_host::{Mutex, Spawner};
 use openraft::vote::RaftLeaderId as _;
 
 use super::{build::write_snapshot, file::SnapshotFile, receive::SnapshotReceiver};
@@ -129,7 +129,7 @@ impl SnapshotStore {
     /// Durably adds `snapshot` to the store and deletes older snapshots beyond the retention limit.
     /// This call blocks.
     pub(crate) fn adopt(&self, snapshot: &SnapshotFile) -> Result<(), StoreError> {
-        let _adopting = self.adopting.lock().unwrap_or_else(PoisonError::into_inner);
+        let _adopting = self.adopting.lock();
         if snapshot.is_temporary() {
             snapshot.rename(&self.final_path(snapshot.meta()))?;
         }
@@ -150,7 +150,7 @@ impl SnapshotStore {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<SnapshotFile>> {
-        self.newest.lock().unwrap_or_else(PoisonError::into_inner)
+        self.newest.lock()
     }
 
     fn temporary_path(&self) -> PathBuf {

@@ -1,12 +1,12 @@
 //! Hashes this replica's state on request.
 
 use std::sync::{
-    Arc, Mutex,
+    Arc,
     atomic::{AtomicU64, Ordering},
 };
 
 use bytes::Bytes;
-use navarch_host::{Spawner, lock};
+use navarch_host::{Mutex, Spawner};
 
 use crate::state_machine::StateSnapshot;
 
@@ -28,12 +28,12 @@ impl StateCheck {
 
     /// Returns the latest hash and its log index.
     pub(crate) fn latest(&self) -> Option<(u64, Bytes)> {
-        lock(&self.latest).clone()
+        self.latest.lock().clone()
     }
 
     /// Describes a difference between replicas that no majority decides.
     pub(crate) fn mismatch(&self) -> Option<String> {
-        lock(&self.mismatch).clone()
+        self.mismatch.lock().clone()
     }
 
     /// Returns whether the state at `index` must be hashed. It is true once for each request.
@@ -53,7 +53,7 @@ impl StateCheck {
         let hash = move || {
             let mut hasher = blake3::Hasher::new();
             if image.write_to(&mut hasher).is_ok() {
-                *lock(&self.latest) =
+                *self.latest.lock() =
                     Some((index, Bytes::copy_from_slice(hasher.finalize().as_bytes())));
             }
         };

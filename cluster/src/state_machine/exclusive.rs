@@ -1,4 +1,4 @@
-use std::sync::{Mutex, PoisonError};
+use navarch_host::Mutex;
 
 /// A wrapper that makes a value `Sync` by allowing access only through `&mut`.
 #[derive(Debug)]
@@ -10,6 +10,6 @@ impl<T> Exclusive<T> {
     }
 
     pub(super) fn get(&mut self) -> &mut T {
-        self.0.get_mut().unwrap_or_else(PoisonError::into_inner)
+        self.0.get_mut()
     }
 }

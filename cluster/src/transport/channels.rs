@@ -1,13 +1,8 @@
-use std::{
-    collections::HashMap,
-    io,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashMap, io, sync::Arc, time::Duration};
 
 use http::Uri;
 use hyper_util::rt::TokioIo;
-use navarch_host::{Network, Stream};
+use navarch_host::{Mutex, Network, Stream};
 use navarch_proto::peer::peer_service_client::PeerServiceClient;
 use tonic::transport::{Channel, Endpoint};
 use tower::Service;
@@ -68,7 +63,7 @@ impl Channels {
         lane: Lane,
     ) -> Result<PeerServiceClient<Channel>, tonic::Status> {
         let key = (address.to_owned(), lane);
-        let mut open = self.open.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut open = self.open.lock();
         if let Some(client) = open.get(&key) {
             return Ok(client.clone());
         }
@@ -92,7 +87,7 @@ impl Channels {
 
     /// Empties the cache. Each connection closes when its last client is dropped.
     pub(crate) fn clear(&self) {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        self.open.lock().clear();
     }
 
     /// Returns the connector that opens connections for tonic, which applies the timeout.

@@ -1,7 +1,7 @@
 use std::{io, path::Path, time::Duration};
 
 use navarch_client::{Backoff, CallError, CallOptions, rpc::ReportEvidence};
-use navarch_host::{Instant, lock};
+use navarch_host::Instant;
 use navarch_proto::api::{Evidence, EvidenceRequest, ReportEvidenceRequest};
 use tonic::Code;
 
@@ -35,7 +35,7 @@ impl<'a> Collection<'a> {
     }
 
     pub(super) async fn run(mut self) {
-        let (config, readings) = (&self.shared.config, lock(&self.recorder.readings).clone());
+        let (config, readings) = (&self.shared.config, self.recorder.readings.lock().clone());
         let lines = self.kernel_lines().await;
         self.evidence.summary = summary(&lines, readings.latest(self.request.gpu_index));
         let files = [("kernel.log", lines), ("readings.txt", readings.all())];

@@ -25,7 +25,7 @@ use std::{
 };
 
 use navarch_fleet::EVIDENCE_UPLOAD;
-use navarch_host::{Instant, Spawner, lock};
+use navarch_host::{Instant, Spawner};
 use navarch_proto::api::{EvidenceRequest, GpuMetrics};
 use tokio::sync::Notify;
 
@@ -67,13 +67,13 @@ impl Recorder {
 
 pub(crate) fn note_metrics(shared: &Shared, metrics: &[GpuMetrics]) {
     if let Some(recorder) = &shared.evidence {
-        lock(&recorder.readings).add_metrics(shared.clock.wall_ms(), metrics);
+        recorder.readings.lock().add_metrics(shared.clock.wall_ms(), metrics);
     }
 }
 
 pub(crate) fn note_counters(shared: &Shared, counters: Vec<GpuReading>) {
     if let Some(recorder) = &shared.evidence {
-        lock(&recorder.readings).add_counters(counters);
+        recorder.readings.lock().add_counters(counters);
     }
 }
 
@@ -81,7 +81,7 @@ pub(crate) fn note_counters(shared: &Shared, counters: Vec<GpuReading>) {
 pub(crate) fn request(shared: &Shared, request: Option<EvidenceRequest>) {
     if let Some((recorder, request)) = shared.evidence.as_ref().zip(request) {
         let left = Duration::from_millis(request.time_left_ms).min(MAX_TIME);
-        *lock(&recorder.pending) = Some((request, shared.clock.now() + left));
+        *recorder.pending.lock() = Some((request, shared.clock.now() + left));
         recorder.requested.notify_one();
     }
 }
@@ -91,7 +91,7 @@ pub(crate) async fn run(shared: &Shared) {
     let Some(recorder) = &shared.evidence else { return };
     let mut last = None;
     while shared.until_stopped(recorder.requested.notified()).await.is_some() {
-        let Some((request, deadline)) = lock(&recorder.pending).take() else { continue };
+        let Some((request, deadline)) = recorder.pending.lock().take() else { continue };
         let incident = (request.incident_number, request.requested_ms);
         if last.replace(incident) != Some(incident) {
             let collection = Collection::new(shared, recorder, request, deadline);

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use navarch_agent_protocol::process_names;
-use navarch_outbound::is_unprintable;
+use navarch_util::{one_line, truncated};
 
 const MAX_XIDS: usize = 4;
 /// Other kernel lines fill the summary up to this many lines.
@@ -20,8 +20,8 @@ pub(super) fn summary(lines: &[String], readings: Vec<String>) -> String {
     chosen.extend(latest().filter(|(_, code)| code.is_none()).take(room));
     chosen.sort();
     let excerpt = chosen.into_iter().map(|(at, _)| {
-        let line = process_names::remove(&lines[at]).replace(is_unprintable, " ");
-        line[..line.floor_char_boundary(MAX_LINE_BYTES)].to_owned()
+        let line = one_line(&process_names::remove(&lines[at]));
+        truncated(line, MAX_LINE_BYTES).to_owned()
     });
     excerpt.chain(readings).collect::<Vec<_>>().join("\n")
 }

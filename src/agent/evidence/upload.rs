@@ -3,6 +3,7 @@
 use std::{path::Path, process::Stdio, time::Duration};
 
 use navarch_host::{Clock, TOKEN_VARIABLES, run_program};
+use navarch_util::{one_line, truncated};
 use reqwest::Url;
 use tokio::process::Command;
 
@@ -30,7 +31,7 @@ pub(super) async fn run(
         if ended.status.success() {
             return Ok(last_url(&String::from_utf8_lossy(&ended.output)));
         }
-        let errors: String = String::from_utf8_lossy(&ended.errors).chars().take(1_000).collect();
+        let errors = one_line(truncated(&String::from_utf8_lossy(&ended.errors), 1_000));
         tracing::warn!(status = %ended.status, errors, "--evidence-upload failed");
         if retries.next().is_none() {
             return Err(format!("failed ({}); see the agent's log", ended.status));

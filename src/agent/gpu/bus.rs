@@ -4,6 +4,7 @@
 use std::{fs, path::Path};
 
 use navarch_host::FileLimit;
+use navarch_util::counted;
 
 const NVIDIA: u32 = 0x10de;
 const AMD: u32 = 0x1002;
@@ -105,9 +106,10 @@ impl BusGpus {
             (self.passed_through, "reserved for virtual machines"),
             (self.other_vendors, "of an unsupported vendor"),
         ];
-        let parts = kinds.iter().filter(|(count, _)| *count > 0).map(|(count, kind)| {
-            format!("{count} GPU{} {kind}", if *count == 1 { "" } else { "s" })
-        });
+        let parts = kinds
+            .iter()
+            .filter(|(count, _)| *count > 0)
+            .map(|(count, kind)| format!("{} {kind}", counted(*count, "GPU")));
         let reason = format!("the PCI bus shows {}", parts.collect::<Vec<_>>().join(" and "));
         let count: usize = kinds.iter().map(|(count, _)| count).sum();
         (count > 0).then_some(UnreadGpus { count, reason })

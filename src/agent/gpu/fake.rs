@@ -1,5 +1,4 @@
-use std::sync::{Mutex, PoisonError};
-
+use navarch_host::Mutex;
 use navarch_proto::api::{GpuInfo, GpuMetrics, HealthEvent};
 
 use super::{GpuError, GpuEvents, GpuSource, XidWatch};
@@ -30,7 +29,7 @@ impl FakeGpus {
     /// Queues a health event for the next report. If the buffer is full, an event is dropped and
     /// counted.
     pub fn inject(&self, event: HealthEvent) {
-        self.buffer.lock().unwrap_or_else(PoisonError::into_inner).add_event(event);
+        self.buffer.lock().add_event(event);
     }
 }
 
@@ -44,7 +43,7 @@ impl GpuSource for FakeGpus {
     }
 
     fn describe(&self) -> Result<Vec<GpuInfo>, GpuError> {
-        let count = self.utilization.lock().unwrap_or_else(PoisonError::into_inner).len();
+        let count = self.utilization.lock().len();
         let digest = blake3::hash(self.node_id.as_bytes()).to_hex();
         let gpus = (0..count).map(|index| GpuInfo {
             index: i32::try_from(index).unwrap_or(i32::MAX),
@@ -67,7 +66,7 @@ impl GpuSource for FakeGpus {
     )]
     #[allow(clippy::cast_precision_loss, reason = "the value is simulated")]
     fn sample(&self) -> Result<Vec<GpuMetrics>, GpuError> {
-        let mut gpus = self.utilization.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut gpus = self.utilization.lock();
         let samples = gpus.iter_mut().enumerate().map(|(index, utilization)| {
             *utilization = (*utilization + rand::random_range(-5.0..5.0)).clamp(0.0, 100.0);
             let share = *utilization / 100.0;
@@ -83,7 +82,7 @@ impl GpuSource for FakeGpus {
     }
 
     fn take_news(&self) -> GpuEvents {
-        std::mem::take(&mut *self.buffer.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut *self.buffer.lock())
     }
 
     fn xid_watch(&self) -> XidWatch {

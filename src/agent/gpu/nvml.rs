@@ -1,8 +1,5 @@
 use std::{
-    sync::{
-        Arc, Mutex, MutexGuard, PoisonError, Weak, atomic::AtomicBool, atomic::Ordering,
-        mpsc::sync_channel,
-    },
+    sync::{Arc, MutexGuard, Weak, atomic::AtomicBool, atomic::Ordering, mpsc::sync_channel},
     time::Duration,
 };
 
@@ -13,7 +10,7 @@ use super::{
     nvml_readings::{self, bytes},
     repair_state::RepairStates,
 };
-use navarch_host::{Clock, Spawner};
+use navarch_host::{Clock, Mutex, Spawner};
 use navarch_proto::{
     api::{GpuInfo, GpuMetrics, HealthEvent, HealthEventType, HealthWatchSystem},
     timestamp::from_unix_ms,
@@ -221,20 +218,19 @@ impl GpuSource for NvmlGpus {
         if self.watch.watching.load(Ordering::Acquire) {
             return XidWatch::Watching;
         }
-        let reason = self.watch.unwatched_reason.lock().unwrap_or_else(PoisonError::into_inner);
+        let reason = self.watch.unwatched_reason.lock();
         XidWatch::Blind(reason.clone())
     }
 }
 
 impl Watch {
     fn ended(&self, reason: &str) {
-        reason
-            .clone_into(&mut self.unwatched_reason.lock().unwrap_or_else(PoisonError::into_inner));
+        reason.clone_into(&mut self.unwatched_reason.lock());
         self.watching.store(false, Ordering::Release);
     }
 
     fn buffer(&self) -> MutexGuard<'_, GpuEvents> {
-        self.buffer.lock().unwrap_or_else(PoisonError::into_inner)
+        self.buffer.lock()
     }
 }
 

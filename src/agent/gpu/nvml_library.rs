@@ -1,10 +1,10 @@
 use std::{
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, MutexGuard, PoisonError, mpsc::sync_channel},
+    sync::{Arc, MutexGuard, mpsc::sync_channel},
     time::Duration,
 };
 
-use navarch_host::Instant;
+use navarch_host::{Instant, Mutex};
 use nvml_wrapper::{Nvml, error::NvmlError};
 
 use super::{DriverFault, DriverFaultKind, GpuError, driver_files::DriverFiles};
@@ -145,7 +145,7 @@ impl NvmlLibrary {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

@@ -1,8 +1,6 @@
-use std::{
-    str::FromStr,
-    sync::{Mutex, PoisonError},
-};
+use std::str::FromStr;
 
+use navarch_host::Mutex;
 use navarch_proto::api::GpuInfo;
 
 /// A GPU's PCI address. The function number is ignored, because all functions of a device belong to
@@ -43,7 +41,7 @@ pub(crate) struct GpuMap(Mutex<Vec<(PciAddress, i32, String)>>);
 impl GpuMap {
     /// Adds or updates the entries for the given GPUs.
     pub(crate) fn learn(&self, gpus: &[GpuInfo]) {
-        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.0.lock();
         for gpu in gpus {
             let Ok(address) = gpu.pci_bus_id.parse() else { continue };
             known.retain(|(other, _, _)| *other != address);
@@ -53,13 +51,13 @@ impl GpuMap {
 
     /// Returns the UUID of the GPU that most recently had this index.
     pub(crate) fn uuid_of(&self, index: i32) -> Option<String> {
-        let known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = self.0.lock();
         known.iter().rfind(|(_, other, _)| *other == index).map(|(_, _, uuid)| uuid.clone())
     }
 
     /// Returns the index and UUID of the GPU at `address`.
     pub(crate) fn at(&self, address: PciAddress) -> Option<(i32, String)> {
-        let known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = self.0.lock();
         let found = known.iter().find(|(other, _, _)| *other == address);
         found.map(|(_, index, uuid)| (*index, uuid.clone()))
     }

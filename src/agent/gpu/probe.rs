@@ -1,11 +1,6 @@
-use std::{
-    io,
-    path::PathBuf,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{io, path::PathBuf, sync::Arc, time::Duration};
 
-use navarch_host::{Clock, Instant, Spawner, lock};
+use navarch_host::{Clock, Instant, Mutex, Spawner};
 use navarch_proto::api::{GpuInfo, GpuMetrics};
 use tokio::sync::{mpsc, oneshot};
 
@@ -75,14 +70,14 @@ impl GpuProbe {
 
     pub(crate) fn bus(&self) -> BusGpus {
         let Some(sys) = &self.sys_dir else { return BusGpus::default() };
-        let (mut bus, now) = (lock(&self.bus), self.clock.now());
+        let (mut bus, now) = (self.bus.lock(), self.clock.now());
         bus.take_if(|(at, _)| now.since(*at) >= BUS_LASTS);
         bus.get_or_insert_with(|| (now, BusGpus::read(sys))).1
     }
 
     /// Returns the GPUs that the bus shows and the source does not list.
     pub(crate) fn unread(&self) -> Option<UnreadGpus> {
-        let listed = self.source.driver_fault().map(|_| 0).or(*lock(&self.listed));
+        let listed = self.source.driver_fault().map(|_| 0).or(*self.listed.lock());
         self.bus().unread(listed)
     }
 
@@ -94,7 +89,7 @@ impl GpuProbe {
     }
 
     pub(crate) fn last_sample(&self) -> Result<usize, GpuError> {
-        lock(&self.sampled).clone()
+        self.sampled.lock().clone()
     }
 
     /// Fails if some GPUs are unread, because the others do not show that the machine is idle.
@@ -109,23 +104,23 @@ impl GpuProbe {
     /// Returns the GPU inventory for registration.
     pub(crate) async fn describe(&self) -> Result<Vec<GpuInfo>, GpuError> {
         let gpus = self.run_query(|source| source.describe()).await;
-        gpus.inspect(|gpus| *lock(&self.listed) = Some(gpus.len()))
+        gpus.inspect(|gpus| *self.listed.lock() = Some(gpus.len()))
     }
 
     /// Returns the current metrics of all GPUs.
     pub(crate) async fn sample(&self) -> Result<Vec<GpuMetrics>, GpuError> {
         let answer = self.try_query(|source| source.sample()).await;
-        let mut hung_since = self.hung_since.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut hung_since = self.hung_since.lock();
         *hung_since = answer.is_none().then(|| hung_since.unwrap_or(self.clock.now()));
         let gpus = answer.unwrap_or_else(timed_out);
-        *lock(&self.sampled) = gpus.as_ref().map(Vec::len).map_err(GpuError::clone);
-        gpus.inspect(|gpus| *lock(&self.listed) = Some(gpus.len()))
+        *self.sampled.lock() = gpus.as_ref().map(Vec::len).map_err(GpuError::clone);
+        gpus.inspect(|gpus| *self.listed.lock() = Some(gpus.len()))
     }
 
     /// Returns how long GPU metric queries have been timing out, or `None` if the latest query did
     /// not time out.
     pub(crate) fn hung_for(&self) -> Option<Duration> {
-        let hung_since = *self.hung_since.lock().unwrap_or_else(PoisonError::into_inner);
+        let hung_since = *self.hung_since.lock();
         hung_since.map(|since| self.clock.now().since(since))
     }
 

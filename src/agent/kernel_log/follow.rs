@@ -1,14 +1,14 @@
 use std::{
     path::PathBuf,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         mpsc::{Receiver, RecvTimeoutError, SyncSender, sync_channel},
     },
     time::Duration,
 };
 
 use navarch_agent_protocol::REPEAT_OF;
-use navarch_host::{Clock, FileLimit, Spawner};
+use navarch_host::{Clock, FileLimit, Mutex, Spawner};
 use navarch_proto::{
     api::{HealthEvent, HealthEventType, HealthWatchSystem},
     timestamp::from_unix_ms,
@@ -105,7 +105,7 @@ impl KernelLog {
     }
 
     pub(crate) fn watch(&self) -> LogWatch {
-        self.watch.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.watch.lock().clone()
     }
 }
 
@@ -220,7 +220,7 @@ impl Follower {
     }
 
     fn set_status(&self, watch: LogWatch) {
-        let mut status = self.watch.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut status = self.watch.lock();
         if let (LogWatch::Blind(reason), true) = (&watch, *status != watch) {
             tracing::warn!(path = %self.path.display(), reason, "cannot read the kernel log");
         }

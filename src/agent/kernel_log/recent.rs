@@ -2,6 +2,8 @@
 
 use std::{collections::VecDeque, io, path::Path};
 
+use navarch_util::truncated;
+
 use super::{line::Line, reader::Reader};
 use crate::outbox::Position;
 
@@ -46,7 +48,7 @@ pub(crate) fn hardware_lines(path: &Path, proc_dir: &Path) -> io::Result<Vec<Str
     // XIDs are kept apart, because a broken GPU floods the log with other lines.
     let (mut xids, mut others) = (VecDeque::new(), VecDeque::new());
     read_recent(path, proc_dir, |position, line| {
-        let text = &line.text[..line.text.floor_char_boundary(MAX_LINE_BYTES)];
+        let text = truncated(&line.text, MAX_LINE_BYTES);
         if !line.from_kernel || !MARKERS.iter().any(|marker| text.contains(marker)) {
             return;
         }

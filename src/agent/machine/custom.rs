@@ -6,6 +6,7 @@ use std::time::Duration;
 use navarch_agent_protocol::machine_checks::JOIN_SCRIPT;
 use navarch_host::Clock;
 use navarch_proto::api::{GetMachineChecksResponse, MachineCheckSettings};
+use navarch_util::{one_line, truncated};
 
 use super::{
     escapes,
@@ -64,8 +65,7 @@ fn read(outcome: &Outcome, nonzero_fails: bool) -> (State, String) {
     let first = output.lines().chain(error.lines()).find(|line| !line.trim().is_empty());
     // In monitoring plugin output, the text after `|` is performance data.
     let line = first.and_then(|line| line.split('|').next()).unwrap_or("passed").trim();
-    let line = line[..line.floor_char_boundary(MAX_MESSAGE_BYTES)]
-        .replace(navarch_outbound::is_unprintable, " ");
+    let line = one_line(truncated(line, MAX_MESSAGE_BYTES));
     (state, line)
 }
 
@@ -124,7 +124,7 @@ mod tests {
                     let (state, line) = read(&outcome, false);
                     assert_eq!(state, expected);
                     assert!(line.len() <= MAX_MESSAGE_BYTES);
-                    assert!(!line.contains(navarch_outbound::is_unprintable));
+                    assert!(!line.contains(navarch_util::is_unprintable));
                 }
             },
         );

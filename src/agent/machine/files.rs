@@ -6,13 +6,14 @@ use std::{
     fmt, fs, io,
     path::{Path, PathBuf},
     sync::{
-        Arc, Mutex, PoisonError, Weak,
+        Arc, Weak,
         mpsc::{RecvTimeoutError, Sender, channel},
     },
     time::Duration,
 };
 
-use navarch_host::{FileLimit, Spawner};
+use navarch_host::{FileLimit, Mutex, Spawner};
+use navarch_util::truncated;
 
 /// The timeout for one file access.
 const TIMEOUT: Duration = Duration::from_secs(1);
@@ -94,7 +95,7 @@ impl Files {
             for path in own.0.iter() {
                 let text = reading(read_text(path));
                 // Stop reading files if the caller has timed out, which sets the results to `None`.
-                match &mut *own.1.lock().unwrap_or_else(PoisonError::into_inner) {
+                match &mut *own.1.lock() {
                     Some(texts) => texts.push(text),
                     None => break,
                 }
@@ -103,7 +104,7 @@ impl Files {
         };
         let Ok(worker) = self.worker() else { return };
         let _ = worker.send(Box::new(job));
-        let (lock, mut done) = (|| texts.lock().unwrap_or_else(PoisonError::into_inner), 0);
+        let (lock, mut done) = (|| texts.lock(), 0);
         let texts = loop {
             let has_ended = ended.recv_timeout(TIMEOUT) != Err(RecvTimeoutError::Timeout);
             let mut texts = lock();
@@ -187,9 +188,7 @@ impl Files {
     /// Reads a file and converts its text with `parse`.
     pub(super) fn parsed<T>(&mut self, path: &Path, parse: fn(&str) -> Option<T>) -> Reading<T> {
         let text = self.text(path)?;
-        parse(&text).ok_or_else(|| {
-            Unread::Failed(format!("it contains {:?}", &text[..text.floor_char_boundary(40)]))
-        })
+        parse(&text).ok_or_else(|| Unread::Failed(format!("it contains {:?}", truncated(text, 40))))
     }
 
     pub(super) fn number(&mut self, path: &Path) -> Reading<u64> {

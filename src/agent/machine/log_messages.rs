@@ -3,6 +3,8 @@
 
 use std::path::Path;
 
+use navarch_util::truncated;
+
 use super::{
     cards::is_pci_address,
     mount_table::Mount,
@@ -39,7 +41,7 @@ impl<'a> Message<'a> {
     }
 
     fn quoted(self) -> String {
-        format!("kernel log: {}", &self.0[..self.0.floor_char_boundary(MAX_QUOTED_BYTES)])
+        format!("kernel log: {}", truncated(self.0, MAX_QUOTED_BYTES))
     }
 }
 

@@ -2,13 +2,13 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
     time::Duration,
 };
 
 use navarch_agent_protocol::machine_checks::{Action, COMPONENT, HOLD, result};
 use navarch_client::{CallOptions, rpc::GetMachineChecks};
-use navarch_host::{Instant, Spawner};
+use navarch_host::{Instant, Mutex, Spawner};
 use navarch_proto::api::{
     GetMachineChecksRequest, GetMachineChecksResponse, HealthCheckResult, HealthStatus,
     ReportHealthRequest,
@@ -101,7 +101,7 @@ impl Monitor {
     }
 
     fn latest(&self) -> MutexGuard<'_, Latest> {
-        self.latest.lock().unwrap_or_else(PoisonError::into_inner)
+        self.latest.lock()
     }
 
     fn now_ms(&self, shared: &Shared) -> u64 {

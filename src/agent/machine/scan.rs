@@ -4,6 +4,7 @@ use std::{path::Path, time::Duration};
 
 use navarch_agent_protocol::machine_checks::{Action, Rule, WARNING_LASTS_MS};
 use navarch_proto::api::{GetMachineChecksResponse, MachineChecks, MachineExpectations};
+use navarch_util::counted;
 
 use super::{
     coverage::Coverage,
@@ -75,7 +76,7 @@ pub(super) fn span(ms: u64) -> String {
         .into_iter()
         .find(|(size, _)| ms >= *size && ms.is_multiple_of(*size))
         .unwrap_or((1_000, "second"));
-    format!("{} {unit}{}", ms / size, if ms / size == 1 { "" } else { "s" })
+    counted(ms / size, unit)
 }
 
 impl<'a> Scan<'a> {

@@ -23,14 +23,14 @@ mod writer;
 
 use std::{
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicU64, Ordering},
         mpsc::{Receiver, RecvTimeoutError, SyncSender, TrySendError, sync_channel},
     },
     time::Duration,
 };
 
-use navarch_host::{Clock, Spawner};
+use navarch_host::{Clock, Mutex, Spawner};
 use navarch_proto::api::HealthEvent;
 
 pub use self::bounds::OutboxBounds;
@@ -216,7 +216,7 @@ fn write(writer: &mut OutboxWriter, batches: &Receiver<EventBatch>) {
 }
 
 fn ingest(writer: &Mutex<OutboxWriter>, collected: EventBatch) {
-    writer.lock().unwrap_or_else(PoisonError::into_inner).ingest(vec![collected]);
+    writer.lock().ingest(vec![collected]);
 }
 
 #[cfg(test)]

@@ -3,13 +3,14 @@ use std::{
     path::Path,
     slice,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, MutexGuard,
         atomic::{AtomicBool, Ordering},
     },
 };
 
-use navarch_host::{Clock, panic_message};
+use navarch_host::{Clock, Mutex, panic_message};
 use navarch_proto::api::HealthEvent;
+use navarch_util::truncate;
 use tokio::sync::{Notify, watch};
 use uuid::Builder;
 
@@ -63,7 +64,7 @@ pub(super) struct OutboxWriter {
 
 impl Waiting {
     pub(super) fn lock(&self) -> MutexGuard<'_, Queue> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+        self.queue.lock()
     }
 
     pub(super) fn has_ended(&self) -> bool {
@@ -276,7 +277,7 @@ fn prepare(event: &mut HealthEvent, wall_ms: u64) {
         let id = Builder::from_unix_timestamp_millis(wall_ms, &random);
         event.event_id = id.into_uuid().to_string();
     }
-    event.message.truncate(event.message.floor_char_boundary(MAX_MESSAGE));
+    truncate(&mut event.message, MAX_MESSAGE);
 }
 
 fn log_file_problems(path: &Path, found: &ScanResult) {

@@ -4,6 +4,7 @@ use navarch_proto::{
     api::{AckCommandRequest, AckCommandResponse, CommandResult},
     fleet::{AcknowledgeCommand, proposal::Kind},
 };
+use navarch_util::truncate;
 use tonic::Status;
 
 use crate::{
@@ -52,7 +53,7 @@ fn could_not_run(level: u32, request: &AckCommandRequest) -> bool {
 
 /// Truncates command output to the maximum size that the Raft log stores.
 fn truncate_output(mut text: String) -> String {
-    text.truncate(text.floor_char_boundary(MAX_OUTPUT_BYTES));
+    truncate(&mut text, MAX_OUTPUT_BYTES);
     text
 }
 

@@ -1,11 +1,9 @@
 //! The `clock` check, which compares the time in a node's heartbeats with the leader's.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::BTreeMap, sync::MutexGuard};
 
 use navarch_agent_protocol::machine_checks::{Action, Rule, problem, result};
+use navarch_host::Mutex;
 use navarch_proto::api::{HealthCheckResult, HealthStatus};
 
 /// The name of the health check that reports a node's clock skew.
@@ -35,7 +33,7 @@ struct Skew {
 
 impl ClockSkews {
     fn lock(&self) -> MutexGuard<'_, Skews> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Returns whether the node's last heartbeat showed a clock skew above the limit.

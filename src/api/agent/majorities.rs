@@ -1,11 +1,9 @@
 //! Finds the hardware that the majority of similar nodes in a pool have.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, PoisonError},
-};
+use std::collections::BTreeMap;
 
 use navarch_fleet::{FleetState, Node};
+use navarch_host::Mutex;
 use navarch_proto::api::MachineExpectations;
 
 /// How long the hardware counts shared by most of a pool's nodes are cached. Computing them scans
@@ -32,7 +30,7 @@ impl Majorities {
         now_ms: u64,
     ) -> Option<MachineExpectations> {
         let pool = node.pool.as_ref().filter(|_| node.machine_facts().next().is_some())?.as_str();
-        let mut pools = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut pools = self.0.lock();
         if pools.get(pool).is_none_or(|(at_ms, _)| now_ms.abs_diff(*at_ms) >= CACHE_TTL_MS) {
             pools.retain(|_, (at_ms, _)| now_ms.abs_diff(*at_ms) < CACHE_TTL_MS);
             pools.insert(pool.to_owned(), (now_ms, count(fleet, pool)));

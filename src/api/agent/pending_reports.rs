@@ -2,8 +2,10 @@
 
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
 };
+
+use navarch_host::Mutex;
 
 /// The request ID of each node's last health report that was proposed to the Raft log but is not
 /// known to be applied. The ID is kept after a timeout, so that the node's next report also goes
@@ -13,7 +15,7 @@ pub(crate) struct PendingReports(Mutex<BTreeMap<String, Arc<str>>>);
 
 impl PendingReports {
     pub(super) fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Arc<str>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     pub(super) fn begin(&self, node_id: &str, request_id: &Arc<str>) {

@@ -4,13 +4,10 @@
 //! itself. An agent with a single address stays on whichever replica it reached, so the leader asks
 //! some of those agents to reconnect.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::MutexGuard, time::Duration};
 
 use navarch_cluster::ReplicaId;
+use navarch_host::Mutex;
 use navarch_store::liveness::interval_hint_ms;
 
 use crate::{call::Api, redundancy::Redundancy};
@@ -38,7 +35,7 @@ struct Load {
 
 impl Rebalancer {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Option<ReplicaId>, Load>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Counts a heartbeat, and returns whether its agent should reconnect.

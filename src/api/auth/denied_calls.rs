@@ -1,15 +1,11 @@
 //! Counts calls that fail authentication and reports them hourly in the event log, with the most
 //! frequent source addresses.
 
-use std::{
-    collections::BTreeMap,
-    net::IpAddr,
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, net::IpAddr, time::Duration};
 
 use navarch_cluster::Replica;
 use navarch_fleet::Feature;
+use navarch_host::Mutex;
 use navarch_proto::{
     fleet::{AdministrativeAction, RecordAdministration},
     peer::RelayedCall,
@@ -45,7 +41,7 @@ struct Counts {
 impl AuthFailures {
     /// Counts one authentication failure.
     pub(crate) fn note(&self, from: Option<IpAddr>) {
-        let mut counts = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut counts = self.0.lock();
         counts.total += 1;
         let Some(from) = from else { return };
         if counts.by_address.len() < MAX_ADDRESSES || counts.by_address.contains_key(&from) {
@@ -57,8 +53,7 @@ impl AuthFailures {
     pub(crate) async fn run(&self, store: &FleetStore, replica: &Replica) {
         loop {
             store.clock().sleep(INTERVAL).await;
-            let counts =
-                std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner));
+            let counts = std::mem::take(&mut *self.0.lock());
             if counts.total == 0 || !store.view().fleet.supports(Feature::AuditLog) {
                 continue;
             }

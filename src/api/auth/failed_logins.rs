@@ -1,14 +1,9 @@
 //! Delays responses to repeated authentication failures, to slow down token guessing at a bounded
 //! cost. Authenticated callers are never delayed, even from the same address.
 
-use std::{
-    collections::HashMap,
-    net::IpAddr,
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashMap, net::IpAddr, time::Duration};
 
-use navarch_host::Instant;
+use navarch_host::{Instant, Mutex};
 
 /// The number of failures per address per second that are not delayed. An agent or script with an
 /// outdated token stays below this rate.
@@ -34,7 +29,7 @@ struct FailureCounts {
 impl AuthFailureDelay {
     /// Counts an authentication failure from `address` and returns how long to delay the response.
     pub(crate) fn delay(&self, address: IpAddr, now: Instant) -> Duration {
-        let mut refused = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut refused = self.0.lock();
         if refused.since.is_none_or(|since| now.since(since) >= SECOND) {
             *refused = FailureCounts { since: Some(now), ..FailureCounts::default() };
         }

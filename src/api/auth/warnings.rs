@@ -4,13 +4,13 @@
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
     time::Duration,
 };
 
 use navarch_cluster::Replica;
 use navarch_fleet::{DAY_MS, FleetState, LogTime};
-use navarch_host::FileLimit;
+use navarch_host::{FileLimit, Mutex};
 use x509_parser::pem::Pem;
 
 /// How long before a token expires `navarch status` starts to warn.
@@ -47,7 +47,7 @@ pub struct CertificateProblems(Arc<Mutex<BTreeMap<&'static str, String>>>);
 impl CertificateProblems {
     /// Records or clears the reload error for `key`. Returns a message to log if the error is new.
     pub fn set(&self, key: &'static str, error: Option<String>) -> Option<String> {
-        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.0.lock();
         let Some(error) = error else {
             known.remove(key);
             return None;
@@ -60,7 +60,7 @@ impl CertificateProblems {
     }
 
     pub(crate) fn all(&self) -> Vec<String> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).values().cloned().collect()
+        self.0.lock().values().cloned().collect()
     }
 }
 

@@ -3,13 +3,10 @@
 //! `not_found`, on which the agents of every release register again.
 //! The identities of GPUs, which need feature level 3, are completed in the same way.
 
-use std::{
-    collections::HashMap,
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashMap, sync::MutexGuard, time::Duration};
 
 use navarch_fleet::{AGENT_LABEL, Cause, Feature, FleetState, InstanceState, Node, NodeNumber};
+use navarch_host::Mutex;
 use navarch_proto::api::{GpuInfo, NodeMetrics};
 
 use crate::turns::Turns;
@@ -112,7 +109,7 @@ impl IncompleteRegistrations {
     }
 
     fn lock(&self) -> MutexGuard<'_, Records> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -5,9 +5,9 @@
 //! are about as fast as the fastest recent one, and shrinks when they queue. The delay includes the
 //! leader, Raft and the disks, so no capacity needs to be configured.
 
-use std::{sync::Mutex, time::Duration};
+use std::time::Duration;
 
-use navarch_host::{Clock, Instant, lock};
+use navarch_host::{Clock, Instant, Mutex};
 use tokio::sync::Semaphore;
 
 use crate::turns::Turns;
@@ -66,7 +66,7 @@ impl Admission {
     /// Returns a delay of at most `longest`, with which the agents that got no place return at the
     /// rate of admission.
     pub(crate) fn retry_delay(&self, now: Instant, longest: Duration) -> Duration {
-        let state = &mut *lock(&self.state);
+        let state = &mut *self.state.lock();
         // The spacing is overestimated while the limit grows, so the surplus fills the whole span.
         let turn = state.retries.take(now, state.spacing, longest);
         turn.map_or_else(|| rand::random_range(Duration::ZERO..=longest), |turn| turn.since(now))
@@ -89,7 +89,7 @@ pub(crate) struct Place<'a> {
 impl Place<'_> {
     /// Ends a successful registration. A rejected one may be fast only because it wrote nothing.
     pub(crate) fn succeeded(self) {
-        let (now, mut state) = (self.clock.now(), lock(&self.admission.state));
+        let (now, mut state) = (self.clock.now(), self.admission.state.lock());
         let took = now.since(self.entered);
         let faster =
             state.fastest.filter(|(one, at)| *one < took && now.since(*at) < FASTEST_LIFETIME);
@@ -100,7 +100,7 @@ impl Place<'_> {
 
 impl Drop for Place<'_> {
     fn drop(&mut self) {
-        let (places, mut state) = (&self.admission.places, lock(&self.admission.state));
+        let (places, mut state) = (&self.admission.places, self.admission.state.lock());
         let (before, fastest) = (state.limit(), state.fastest.map_or(Duration::ZERO, |one| one.0));
         if self.clock.now().since(self.entered) > 2 * fastest + ALLOWED_DELAY {
             state.credit = (state.credit - 2).max(FAST_PER_STEP);

@@ -1,11 +1,8 @@
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, MutexGuard, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::MutexGuard, time::Duration};
 
 use navarch_cluster::Replica;
 use navarch_fleet::{CommandId, CommandState, FleetState};
+use navarch_host::Mutex;
 use navarch_proto::{
     fleet::{MarkDelivered, proposal::Kind},
     peer::RelayedCall,
@@ -82,7 +79,7 @@ impl DeliveryRecorder {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Vec<CommandId>>> {
-        self.delivered.lock().unwrap_or_else(PoisonError::into_inner)
+        self.delivered.lock()
     }
 }
 

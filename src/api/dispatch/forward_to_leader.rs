@@ -9,6 +9,7 @@ use navarch_cluster::{Leadership, RelayError};
 use navarch_host::Instant;
 use navarch_proto::peer::{Effect, RelayedAnswer, RelayedCall};
 use navarch_store::LeadershipState;
+use navarch_util::doubled;
 use prost::Message as _;
 use rand::RngExt as _;
 use tokio::sync::watch;
@@ -240,7 +241,7 @@ fn failed(effect: Effect, message: String) -> Attempt {
 /// if the delay would pass the caller's deadline and leadership has not changed.
 async fn pause(api: &Api, leader_watch: &mut LeaderWatch, count: u32, deadline: Instant) -> bool {
     let clock = api.clock();
-    let longest = (FIRST_PAUSE * 2_u32.pow(count.clamp(1, 8) - 1)).min(LONGEST_PAUSE);
+    let longest = doubled(FIRST_PAUSE, count.saturating_sub(1)).min(LONGEST_PAUSE);
     let pause = longest.mul_f64(rand::rng().random_range(0.5..=1.0));
     if clock.now() + pause >= deadline {
         return leader_watch.take_change();

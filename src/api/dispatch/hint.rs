@@ -1,7 +1,6 @@
-use std::sync::{Mutex, PoisonError};
-
 use http::HeaderValue;
 use navarch_cluster::{Replica, ReplicaId};
+use navarch_host::Mutex;
 
 /// Caches the leader's API address, which is added to every response. The address is looked up once
 /// per leader.
@@ -14,7 +13,7 @@ impl LeaderHint {
     /// Returns the current leader's public address, if the leader is known and has one.
     pub(crate) fn get(&self, replica: &Replica) -> Option<HeaderValue> {
         let leader = replica.leadership().borrow().leader?;
-        let mut known = self.known.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.known.lock();
         if let Some((id, address)) = known.as_ref()
             && *id == leader
         {

@@ -1,10 +1,6 @@
-use std::{
-    collections::HashMap,
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashMap, time::Duration};
 
-use navarch_host::Instant;
+use navarch_host::{Instant, Mutex};
 
 use crate::turns::Turns;
 
@@ -33,7 +29,7 @@ impl RegistrationLimiter {
     /// Returns how long a node should wait before registering, given a total rate of `per_second`.
     /// Repeated requests from a node return the same slot.
     pub(crate) fn turn(&self, node_id: &str, now: Instant, per_second: u32) -> Duration {
-        let mut slots = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut slots = self.0.lock();
         if let Some(turn) = slots.assigned.get(node_id).filter(|turn| now.since(**turn) <= SLOT_TTL)
         {
             return turn.since(now);

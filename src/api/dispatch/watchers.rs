@@ -1,7 +1,7 @@
 use std::{
     collections::VecDeque,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicUsize, Ordering},
     },
     time::Duration,
@@ -9,7 +9,7 @@ use std::{
 
 use bytes::Bytes;
 use navarch_fleet::FleetState;
-use navarch_host::Instant;
+use navarch_host::{Instant, Mutex};
 use navarch_proto::frame;
 use tonic::Status;
 
@@ -72,7 +72,7 @@ impl Watchers {
     /// watcher's next send.
     pub(crate) fn charge(&self, bytes: usize, now: Instant) -> Instant {
         let cost = Duration::from_nanos(bytes as u64 * 1_000_000_000 / BYTES_PER_SECOND);
-        let mut busy_until = self.busy_until.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut busy_until = self.busy_until.lock();
         let until = busy_until.map_or(now, |until| until.max(now)) + cost;
         // The accumulated rate limit delay is capped, so that data sent to watchers that have since
         // disconnected does not delay the remaining watchers for long.
@@ -92,7 +92,7 @@ impl Watchers {
         fleet: &FleetState,
         seen: u64,
     ) -> Result<Option<(u64, Bytes)>, Status> {
-        let mut chunks = self.chunks.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut chunks = self.chunks.lock();
         if let Some(chunk) = chunks.iter().rev().find(|chunk| chunk.after == seen) {
             return Ok(Some((chunk.last, chunk.frames.clone())));
         }

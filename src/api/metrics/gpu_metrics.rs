@@ -1,12 +1,10 @@
 //! The leader's cache of the latest GPU metrics from heartbeats. A new leader refills it after one
 //! heartbeat from each node.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, PoisonError},
-};
+use std::collections::BTreeMap;
 
 use navarch_fleet::{FleetState, NodeNumber};
+use navarch_host::Mutex;
 use navarch_proto::api::{GpuMetrics, NodeMetrics};
 
 /// One GPU's metrics, packed because a large fleet has a million GPUs. A field's maximum value
@@ -35,13 +33,13 @@ impl GpuMetricsCache {
             return;
         }
         let cached = metrics.gpu_metrics.iter().map(pack).collect();
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.lock();
         all.insert(node.0, (now_ms, cached));
     }
 
     /// Returns the time and values of a node's latest GPU metrics, or `None` if none are cached.
     pub(crate) fn of(&self, node: NodeNumber) -> Option<(u64, Vec<GpuMetrics>)> {
-        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = self.0.lock();
         let (at_ms, cached) = all.get(&node.0)?;
         Some((*at_ms, cached.iter().map(unpack).collect()))
     }
@@ -49,7 +47,7 @@ impl GpuMetricsCache {
     /// Evicts the metrics of deleted nodes, once the cache has more entries than the fleet has
     /// nodes.
     pub(crate) fn forget_gone(&self, fleet: &FleetState) {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.lock();
         if all.len() > fleet.node_count() {
             all.retain(|number, _| fleet.node_by_number(NodeNumber(*number)).is_some());
         }

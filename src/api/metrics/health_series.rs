@@ -1,9 +1,7 @@
-use std::{
-    collections::BTreeSet,
-    sync::{Mutex, PoisonError},
-};
+use std::collections::BTreeSet;
 
 use navarch_health::{Verdict, status_word};
+use navarch_host::Mutex;
 use prometheus_client::{
     encoding::EncodeLabelSet,
     metrics::{counter::Counter, family::Family},
@@ -48,7 +46,7 @@ impl HealthSeries {
     }
 
     fn label(&self, rule: &str) -> String {
-        let mut rules = self.rules.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut rules = self.rules.lock();
         if !rules.contains(rule) {
             if rules.len() == MAX_RULES {
                 return "other".to_owned();

@@ -6,12 +6,12 @@ use std::{
     collections::BTreeMap,
     fs, io,
     path::Path,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
     time::Duration,
 };
 
 use navarch_fleet::{FleetState, LogTime, Node, Pool};
-use navarch_host::Spawner;
+use navarch_host::{Mutex, Spawner};
 use navarch_store::{FleetStore, liveness::Liveness};
 use serde::{Deserialize, Serialize};
 
@@ -99,7 +99,7 @@ impl PoolHistory {
     }
 
     fn lock(&self) -> MutexGuard<'_, Samples> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use maud::{Markup, html};
 use navarch_fleet::LogTime;
+use navarch_util::{one_line, plural};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 
 pub(super) use crate::durations::span;
@@ -17,7 +18,7 @@ pub(super) fn untrusted(text: &str) -> Markup {
 }
 
 pub(super) fn clean(text: &str) -> String {
-    text.replace(navarch_outbound::is_unprintable, " ")
+    one_line(text)
 }
 
 pub(super) fn in_query(text: &str) -> String {
@@ -74,7 +75,7 @@ pub(super) fn counted(count: usize, one: &str, more: &str) -> String {
     const WORDS: [&str; 10] =
         ["No", "One", "Two", "Three", "Four", "Five", "Six", "Seven", "Eight", "Nine"];
     let word = WORDS.get(count).map_or_else(|| number(count as u64), |word| (*word).to_owned());
-    format!("{word} {}", if count == 1 { one } else { more })
+    format!("{word} {}", plural(count, one, more))
 }
 
 /// Returns a UTC timestamp's date (`2026-12-24`), its time (`03:47:09`) and its full text.

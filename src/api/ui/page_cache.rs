@@ -1,10 +1,8 @@
 //! Stores rendered pages until they expire.
 
-use std::sync::{Mutex, PoisonError};
-
 use axum::response::Html;
 use bytes::Bytes;
-use navarch_host::Instant;
+use navarch_host::{Instant, Mutex};
 
 use super::page::PageContext;
 use crate::auth::principal::Principal;
@@ -28,7 +26,7 @@ pub(super) struct CachedPage {
 
 impl SharedPages {
     pub(super) fn find(&self, ctx: &PageContext, path: &str, shown: u64) -> Option<Html<Bytes>> {
-        let cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
+        let cached = self.cached.lock();
         let now = ctx.api.clock().now();
         let fits = |cached: &&CachedPage| {
             cached.until > now
@@ -40,7 +38,7 @@ impl SharedPages {
     }
 
     pub(super) fn keep(&self, new: CachedPage, now: Instant) {
-        let mut cached = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cached = self.cached.lock();
         let is_other = |old: &CachedPage| old.path != new.path || old.principal != new.principal;
         cached.retain(|old| old.until > now && is_other(old));
         cached.push(new);

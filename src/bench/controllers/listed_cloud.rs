@@ -1,6 +1,5 @@
-use std::sync::{Mutex, PoisonError};
-
 use async_trait::async_trait;
+use navarch_host::Mutex;
 use navarch_provider::{
     InstanceType, Machine, Order, Provider, ProviderError, Termination, labels,
 };
@@ -20,7 +19,7 @@ impl ListedCloud {
 
     /// Prepares the listing that the next `list` call returns.
     pub(super) fn prepare(&self) {
-        *self.next.lock().unwrap_or_else(PoisonError::into_inner) = self.machines.clone();
+        *self.next.lock() = self.machines.clone();
     }
 }
 
@@ -43,7 +42,7 @@ impl Provider for ListedCloud {
 
     async fn list(&self, (name, _): (&str, &str)) -> Result<Vec<Machine>, ProviderError> {
         debug_assert_eq!(name, labels::CLUSTER);
-        Ok(std::mem::take(&mut *self.next.lock().unwrap_or_else(PoisonError::into_inner)))
+        Ok(std::mem::take(&mut *self.next.lock()))
     }
 
     async fn terminate(&self, _: &str, _: u64) -> Result<Termination, ProviderError> {

@@ -9,6 +9,7 @@ use navarch_fleet::CoverageState;
 use navarch_proto::api::{
     HealthCheckResult, HealthStatus, MachineChecks, MachineExpectations, SourceCoverage,
 };
+use navarch_util::{counted, one_line};
 use serde::Serialize;
 
 use super::{check_events, machine_arguments::MachineArguments};
@@ -16,7 +17,7 @@ use crate::{
     choices::parse_pair,
     failure::{Failure, FailureKind},
     invocation::Invocation,
-    output::{Cell, CellStyle, Column, Format, counted, message, one_line_of, render},
+    output::{Cell, CellStyle, Column, Format, message, render},
 };
 
 const COLUMNS: [Column; 5] = [
@@ -223,7 +224,7 @@ fn print(output: &Output, invocation: &mut Invocation) -> Result<(), Failure> {
     printer.line(&format!(
         "{}: {}",
         output.status.cell().text().to_uppercase(),
-        one_line_of(&summary)
+        one_line(&summary)
     ))?;
     let cells = |row: &Row| {
         let [check, component, action, message] =

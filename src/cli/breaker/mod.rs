@@ -8,12 +8,13 @@ use clap::{Args, Subcommand};
 use navarch_client::rpc::{ListBreakers, OverrideBreaker, ResetBreaker};
 use navarch_fleet::{BreakerKey, BreakerScope};
 use navarch_proto::api;
+use navarch_util::one_line;
 
 use super::{
     duration,
     failure::Failure,
     invocation::Invocation,
-    output::{Record as _, message, message_value, one_line_of},
+    output::{Record as _, message, message_value},
 };
 
 /// `navarch breaker ...`
@@ -131,7 +132,7 @@ async fn force(arguments: OverrideArguments, invocation: &mut Invocation) -> Res
     }
     for other in answer.overlapping.into_iter().filter(|_| !open) {
         let other = BreakerTarget { scope: other.scope, name: Some(other.name) };
-        let breaker = one_line_of(&format!("the circuit breaker of {}", other.describe()));
+        let breaker = one_line(&format!("the circuit breaker of {}", other.describe()));
         if !overlapping {
             message(&format!("warning: {breaker} is still open; --overlapping overrides it too"));
             continue;

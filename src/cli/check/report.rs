@@ -8,6 +8,7 @@ use navarch_proto::{
     api::{CheckRun, CheckVerdict, NodeInfo, Sweep, SweepNode},
     timestamp::from_unix_ms,
 };
+use navarch_util::one_line;
 use prost_types::Timestamp;
 
 use super::{
@@ -19,7 +20,7 @@ use super::{
 };
 use crate::{
     failure::Failure,
-    output::{age, message, one_line_of},
+    output::{age, message},
 };
 
 const UNKNOWN: &str = "not known";
@@ -222,6 +223,6 @@ fn table<const N: usize>(headers: [&str; N], rows: impl Iterator<Item = [String;
 /// Renders an HTML element with its text escaped. All text of the report passes through this
 /// function, and none is put into an attribute.
 fn element(tag: &str, text: &str) -> String {
-    let text = one_line_of(text).replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
+    let text = one_line(text).replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;");
     format!("<{tag}>{text}</{tag}>")
 }

@@ -7,6 +7,7 @@ use navarch_proto::{
     api::{CheckRunState, CheckVerdict, StartSweepRequest, Sweep, SweepState},
     timestamp::to_unix_ms,
 };
+use navarch_util::{counted, one_line};
 
 use super::{
     fetch,
@@ -18,7 +19,7 @@ use crate::{
     duration,
     failure::{Failure, FailureKind},
     invocation::Invocation,
-    output::{Progress, Record as _, age, counted, message, message_value, one_line_of},
+    output::{Progress, Record as _, age, message, message_value},
     signals,
 };
 
@@ -72,8 +73,7 @@ impl RunArguments {
             present(invocation.call::<StartSweep>("start the check", request).await?.sweep)?;
         let name = sweep_name(sweep.id);
         let nodes = counted(sweep.nodes.len(), "node");
-        let started =
-            one_line_of(&format!("{name} has started: {} on {nodes}", check_name(&sweep)));
+        let started = one_line(&format!("{name} has started: {} on {nodes}", check_name(&sweep)));
         let commands = format!(
             "see `navarch check status {name}`, or end it with `navarch check cancel {name}`"
         );
@@ -128,7 +128,7 @@ async fn wait(
             }
             // Keep polling, because the check continues after an election or a control plane
             // outage.
-            Err(error) if error.is_transient() => one_line_of(&format!("{error}; retrying")),
+            Err(error) if error.is_transient() => one_line(&format!("{error}; retrying")),
             Err(error) => return Err(error),
         };
         if text != shown && sweep.state() == SweepState::Running {
@@ -164,10 +164,7 @@ pub(super) fn without_verdict(sweep: &Sweep) -> Vec<String> {
         groups.entry(&node.reason).or_default().push(&node.node_id);
     }
     let line = |(reason, ids): (&str, Vec<&str>)| {
-        one_line_of(&format!(
-            "too few check runs for a verdict: {}: {reason}",
-            some_of(&ids, NAMED)
-        ))
+        one_line(&format!("too few check runs for a verdict: {}: {reason}", some_of(&ids, NAMED)))
     };
     groups.into_iter().map(line).collect()
 }
@@ -210,10 +207,11 @@ pub(super) fn outcome(sweep: &Sweep) -> Result<(), Failure> {
         return Ok(());
     }
     let text = format!("{} {}", sweep_name(sweep.id), problems.join("; it "));
-    let failure = Failure::refused(one_line_of(&text));
+    let failure = Failure::refused(one_line(&text));
     Err(match faulty.first() {
-        Some(id) => failure
-            .help(one_line_of(&format!("`navarch explain node {id}` shows what happens next"))),
+        Some(id) => {
+            failure.help(one_line(&format!("`navarch explain node {id}` shows what happens next")))
+        }
         None => failure,
     })
 }

@@ -4,12 +4,13 @@ use clap::Args;
 use navarch_client::rpc::ApplyFleet;
 use navarch_fleet::LIFECYCLE_LEVEL;
 use navarch_proto::api;
+use navarch_util::{counted, one_line};
 
 use crate::{
     failure::Failure,
     file_argument::FileArgument,
     invocation::Invocation,
-    output::{Format, message, message_value, one_line_of},
+    output::{Format, message, message_value},
 };
 
 /// `navarch apply -f FILE [--dry-run] [--force]`
@@ -126,7 +127,7 @@ fn print(
         let planned = one.steps.iter().filter(|step| matches!(&*step.state, "running" | "pending"));
         let steps: Vec<_> = planned.map(|step| step.name.as_str()).collect();
         let verb = if dry_run { "would no longer be" } else { "is no longer" };
-        message(&one_line_of(&format!(
+        message(&one_line(&format!(
             "operation {} on node {} {verb} held back by the mode ({}): {}",
             one.id,
             one.node_id,
@@ -134,17 +135,15 @@ fn print(
             one.reason
         )));
     }
-    answer.notes.iter().for_each(|note| message(&one_line_of(note)));
+    answer.notes.iter().for_each(|note| message(&one_line(note)));
     for drift in &answer.drift {
         message(&drift_text(drift, dry_run));
     }
     let count = answer.changes.len();
     message(&match (count, dry_run) {
         (0, _) => format!("no changes: the fleet already matches {source}"),
-        (1, true) => "1 change; nothing was changed (--dry-run)".to_owned(),
-        (_, true) => format!("{count} changes; nothing was changed (--dry-run)"),
-        (1, false) => "1 change applied".to_owned(),
-        (_, false) => format!("{count} changes applied"),
+        (_, true) => format!("{}; nothing was changed (--dry-run)", counted(count, "change")),
+        (_, false) => format!("{} applied", counted(count, "change")),
     });
     Ok(())
 }

@@ -6,19 +6,17 @@ mod rows;
 
 use std::path::Path;
 
-use navarch_health::{Policy};
 use clap::{Subcommand, ValueEnum};
 use navarch_client::rpc::{GetConfig, ListConfigRevisions};
 use navarch_config::{Config, ReplicaConfig};
+use navarch_health::Policy;
 use navarch_proto::api;
+use navarch_util::counted;
 use serde_json::json;
 
 use self::pool_check::{gpu_model_mismatches, held_pools, unavailable_types};
 use super::{
-    failure::Failure,
-    file_argument::FileArgument,
-    invocation::Invocation,
-    output::message,
+    failure::Failure, file_argument::FileArgument, invocation::Invocation, output::message,
 };
 
 /// `navarch config ...`
@@ -152,9 +150,11 @@ impl ConfigCommand {
         }
         let (pools, providers) = (config.fleet.pools.len(), config.fleet.providers.len());
         let name = file.path().display().to_string();
-        let pool_noun = if pools == 1 { "pool" } else { "pools" };
-        let provider_noun = if providers == 1 { "provider" } else { "providers" };
-        let text = format!("{name} is valid: {pools} {pool_noun}, {providers} {provider_noun}");
+        let text = format!(
+            "{name} is valid: {}, {}",
+            counted(pools, "pool"),
+            counted(providers, "provider")
+        );
         let warnings = [config.warnings, extra_warnings].concat();
         let value = json!({ "file": name, "valid": true, "pools": pools, "providers": providers, "warnings": warnings });
         invocation.printer.result(&text, &name, &value)

@@ -7,6 +7,7 @@ use clap::{Args, ValueEnum};
 use navarch_client::rpc::ReportHealth;
 use navarch_outbound::{Trust, exchange};
 use navarch_proto::api::{self, HealthEvent, HealthEventType, NodeInfo, NodeStatus};
+use navarch_util::counted;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
@@ -214,7 +215,7 @@ async fn dark_rack(
     Ok((
         format!(
             "{} in {name} lost power\nEnd the outage with `navarch dev inject power-on`",
-            crate::output::counted(ids.len(), "machine")
+            counted(ids.len(), "machine")
         ),
         ids,
     ))

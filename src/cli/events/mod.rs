@@ -11,6 +11,7 @@ use navarch_proto::{
     api::{self, FleetEvent, ListEventsRequest},
     timestamp::to_unix_ms,
 };
+use navarch_util::one_line;
 use tonic::Code;
 
 use super::{
@@ -297,7 +298,7 @@ pub(crate) fn line(event: &FleetEvent) -> String {
         Some(event.reason.clone()).filter(|reason| !reason.is_empty()),
     ];
     let parts: Vec<_> = parts.into_iter().flatten().collect();
-    parts.join("  ").replace(navarch_outbound::is_unprintable, " ")
+    one_line(&parts.join("  "))
 }
 
 #[cfg(test)]

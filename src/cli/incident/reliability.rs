@@ -4,13 +4,14 @@ use clap::{Args, builder::PossibleValuesParser};
 use navarch_client::rpc::GetReliability;
 use navarch_fleet::{Feature, ReliabilityGroup, incident_text as text};
 use navarch_proto::api::{GetReliabilityRequest, GetReliabilityResponse, ReliabilityRow};
+use navarch_util::{counted, one_line};
 
 use super::{rows::time, timestamp};
 use crate::{
     failure::Failure,
     group::level,
     invocation::Invocation,
-    output::{Format, Printer, counted, message_value, one_line_of},
+    output::{Format, Printer, message_value},
     time::Time,
 };
 
@@ -127,7 +128,7 @@ fn shortfalls(rows: &[ReliabilityRow], target: f64) -> String {
                 format!("missed the target of {target}% by {} node-hours", text::amount(hours))
             }
         };
-        one_line_of(&format!("{} {result}", text::row_name(row)))
+        one_line(&format!("{} {result}", text::row_name(row)))
     };
     rows.iter().map(line).collect::<Vec<_>>().join("\n")
 }

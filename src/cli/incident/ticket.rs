@@ -3,8 +3,8 @@
 
 use navarch_agent_protocol::process_names;
 use navarch_fleet::incident_text;
-use navarch_outbound::is_unprintable;
 use navarch_proto::api::{GpuInfo, Incident};
+use navarch_util::one_line;
 use prost_types::Timestamp;
 use serde_json::{Map, Value, json};
 
@@ -87,7 +87,7 @@ impl Ticket {
             if evidence.is_empty() { "No logs were collected." } else { "Logs" },
             evidence,
         ));
-        lines.iter().map(|line| line.replace(is_unprintable, " ")).collect::<Vec<_>>().join("\n")
+        lines.iter().map(|line| one_line(line)).collect::<Vec<_>>().join("\n")
     }
 
     /// Returns the fields, of which the unknown ones are `null`, and the text.
@@ -149,9 +149,8 @@ impl Ticket {
     fn machine(&self) -> Value {
         let incident = &self.0;
         let identifiers = self.host_identifiers();
-        let identifiers: Map<_, _> = identifiers
-            .map(|(name, value)| (name.replace(is_unprintable, " "), json!(value)))
-            .collect();
+        let identifiers: Map<_, _> =
+            identifiers.map(|(name, value)| (one_line(&name), json!(value))).collect();
         json!({
             "id": self.resource(),
             "node_id": incident.node_id,
@@ -201,7 +200,7 @@ fn normalize(value: &mut Value) {
     match value {
         Value::Object(fields) => fields.values_mut().for_each(normalize),
         Value::Array(items) => items.iter_mut().for_each(normalize),
-        Value::String(text) => *value = json!(known(&text.replace(is_unprintable, " "))),
+        Value::String(text) => *value = json!(known(&one_line(text))),
         Value::Null | Value::Bool(_) | Value::Number(_) => {}
     }
 }

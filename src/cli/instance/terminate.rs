@@ -3,6 +3,7 @@ use std::time::Duration;
 use clap::Args;
 use navarch_client::rpc::{TerminateInstance, TerminateOrphans};
 use navarch_proto::api;
+use navarch_util::counted;
 
 use super::fetch;
 use crate::{
@@ -12,7 +13,7 @@ use crate::{
     group::level,
     invocation::Invocation,
     operation::{drain, suspension::Suspension},
-    output::{Cell, Column, Record, ResultLine, counted, message, message_value},
+    output::{Cell, Column, Record, ResultLine, message, message_value},
 };
 
 /// `navarch instance terminate ID...`

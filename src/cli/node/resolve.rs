@@ -6,12 +6,12 @@ use navarch_client::rpc::ResolveNodes;
 use navarch_fleet::limits::{MAX_ID_BYTES, MAX_NODE_NAMES};
 use navarch_proto::api::{NodeMatches, ResolveNodesRequest};
 use navarch_scheduler::slurm::host_list;
+use navarch_util::one_line;
 use tonic::Code;
 
 use crate::{
     failure::{Failure, FailureKind},
     invocation::Invocation,
-    output::one_line_of,
 };
 
 /// The maximum number of unknown names in an error message.
@@ -31,7 +31,7 @@ pub(crate) async fn one(name: &str, invocation: &Invocation) -> Result<String, F
         Some(matches) => only_node(name, matches),
         None if name.contains('[') && is_list() => {
             let text = format!("`{name}` is a host list, but this command takes one node");
-            Err(Failure::usage(one_line_of(&text)).help("run the command once for each node"))
+            Err(Failure::usage(one_line(&text)).help("run the command once for each node"))
         }
         None => Ok(name.to_owned()),
     }
@@ -99,7 +99,7 @@ fn expand(arguments: &[String], found: &MatchesByName) -> Result<Vec<String>, Fa
         }
         let invalid = |why: String| {
             let shown: String = argument.chars().take(MAX_ID_BYTES).collect();
-            Failure::usage(one_line_of(&format!("cannot use `{shown}`: {why}"))).help(
+            Failure::usage(one_line(&format!("cannot use `{shown}`: {why}"))).help(
                 "nothing was changed; write a host list such as 'gpu-[01-16,20]', or select \
                  nodes with --pool",
             )
@@ -126,7 +126,7 @@ fn only_node(name: &str, matches: &NodeMatches) -> Result<String, Failure> {
     let more = if *count as usize > node_ids.len() { ", ..." } else { "" };
     let ids = node_ids.join(", ");
     let text = format!("`{name}` is ambiguous: it matches {count} nodes ({ids}{more})");
-    Err(Failure::usage(one_line_of(&text)).help("nothing was changed; use a node ID"))
+    Err(Failure::usage(one_line(&text)).help("nothing was changed; use a node ID"))
 }
 
 fn not_found(names: &[&str]) -> Failure {
@@ -135,6 +135,6 @@ fn not_found(names: &[&str]) -> Failure {
     if !others.is_empty() {
         text += &format!(", or {} more of the names", others.len());
     }
-    Failure::new(FailureKind::NotFound, one_line_of(&text))
+    Failure::new(FailureKind::NotFound, one_line(&text))
         .help("nothing was changed; `navarch list -o wide` shows the nodes and their host names")
 }

@@ -3,6 +3,7 @@ use std::collections::BTreeMap;
 use clap::Args;
 use navarch_client::rpc::ClearRuleVerdicts;
 use navarch_proto::api;
+use navarch_util::one_line;
 
 use super::{
     get,
@@ -14,7 +15,7 @@ use crate::{
     failure::Failure,
     invocation::Invocation,
     operation::maintenance::is_acting,
-    output::{Format, message, message_value, one_line_of},
+    output::{Format, message, message_value},
 };
 
 /// `navarch uncordon ID...`, `navarch uncordon --rule NAME`
@@ -71,7 +72,7 @@ impl UncordonArguments {
                 (id, _) => format!("{}; it is removed from rollout {id}", outcome(after.as_ref())),
             };
             let text = format!("node {} {outcome}{faults}", line.name);
-            line.text = one_line_of(&text);
+            line.text = one_line(&text);
             if !shows_text && !faults.is_empty() {
                 message(&line.text);
             }

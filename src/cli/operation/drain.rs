@@ -8,6 +8,7 @@ use navarch_client::{
 use navarch_config::format_millis;
 use navarch_host::Instant;
 use navarch_proto::api;
+use navarch_util::{counted, one_line};
 
 use super::maintenance;
 use crate::{
@@ -21,7 +22,7 @@ use crate::{
         issue::{CommandRequest, run_all, send_all},
         selection::NodeSelection,
     },
-    output::{ResultLine, counted, message, one_line_of},
+    output::{ResultLine, message},
     scheduler,
 };
 
@@ -179,7 +180,7 @@ pub(crate) async fn await_drained(
     message(&format!("node {node} is draining; waiting until it is drained"));
     let ended = match DrainWatch::new(node, invocation)?.until_finished(invocation).await? {
         Ok(stage) => stage,
-        Err(work) => return Ok(DrainEnd::Overdue(one_line_of(&work))),
+        Err(work) => return Ok(DrainEnd::Overdue(one_line(&work))),
     };
     match ended {
         DrainStage::Drained | DrainStage::Gone => {
@@ -310,7 +311,7 @@ impl DrainWatch {
             for event in
                 answer.events.iter().filter(|one| has_polled && one.kind == "node-draining")
             {
-                let (node, actor) = (&self.node, one_line_of(&event.actor));
+                let (node, actor) = (&self.node, one_line(&event.actor));
                 message(&format!(
                     "{actor} has renewed the drain, and may have changed or removed its deadline; \
                      see `navarch explain node {node}`"

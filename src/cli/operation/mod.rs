@@ -10,12 +10,13 @@ use clap::{Args, Subcommand};
 use navarch_client::rpc::{CancelOperation, GetOperation, ListOperations, RetryOperation};
 use navarch_fleet::LIFECYCLE_LEVEL;
 use navarch_proto::api;
+use navarch_util::one_line;
 
 use super::{
     failure::Failure,
     group::level,
     invocation::Invocation,
-    output::{Record as _, message_value, one_line_of},
+    output::{Record as _, message_value},
 };
 
 /// Maximum number of operations per request.
@@ -156,5 +157,5 @@ fn print(
     invocation: &mut Invocation,
 ) -> Result<(), Failure> {
     let value = message_value(api::OperationInfo::MESSAGE, operation)?;
-    invocation.printer.result(&one_line_of(text), &operation.id, &value)
+    invocation.printer.result(&one_line(text), &operation.id, &value)
 }

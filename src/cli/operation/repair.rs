@@ -4,6 +4,7 @@ use clap::{ArgGroup, Args, ValueEnum};
 use navarch_client::rpc::{RepairNode, StartRollout};
 use navarch_fleet::{LIFECYCLE_LEVEL, RepairAction};
 use navarch_proto::api;
+use navarch_util::{counted, one_line};
 
 use crate::{
     confirm::Confirmation,
@@ -11,7 +12,7 @@ use crate::{
     group::level,
     invocation::Invocation,
     node::selection::NodeSelection,
-    output::{ResultLine, counted, message, message_value, one_line_of},
+    output::{ResultLine, message, message_value},
     rollout::start::{plan_text, request_plan},
 };
 
@@ -243,7 +244,7 @@ async fn start(
 fn line(action: &str, response: &api::RepairNodeResponse) -> Result<ResultLine, Failure> {
     let api::RepairNodeResponse { node_id, next, operation_id, .. } = response;
     let next = if next.is_empty() { &format!("{action} requested") } else { next };
-    let text = one_line_of(&match operation_id.as_str() {
+    let text = one_line(&match operation_id.as_str() {
         "" => format!("node {node_id}: {next}"),
         id => format!("node {node_id}: operation {id}: {next}"),
     });

@@ -3,6 +3,7 @@
 
 use navarch_client::rpc::GetFleetStatus;
 use navarch_proto::api;
+use navarch_util::one_line;
 
 use crate::{invocation::Invocation, output::message};
 
@@ -53,7 +54,7 @@ pub(crate) async fn warn(invocation: &Invocation) {
         .iter()
         .filter(|one| one.kind == navarch_fleet::ProblemKind::Scheduler.name())
     {
-        message(&crate::output::one_line_of(&format!("warning: {}: {}", one.subject, one.text)));
+        message(&one_line(&format!("warning: {}: {}", one.subject, one.text)));
     }
     if let Some(Suspension { cause, end, webhook }) = Suspension::of(&status) {
         message(&format!(

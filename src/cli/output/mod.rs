@@ -30,13 +30,8 @@ pub(crate) use json::{message_value, read_message};
 pub(crate) use printer::{Printer, ResultLine, message};
 pub(crate) use progress::Progress;
 pub(crate) use record::Record;
-pub(crate) use table::{Cell, CellStyle, Column, Screen, one_line_of, render, render_pairs};
+pub(crate) use table::{Cell, CellStyle, Column, Screen, render, render_pairs};
 pub(crate) use topic::topic_label;
-
-/// Formats a count with its noun, such as `1 node` or `3 nodes`.
-pub(crate) fn counted(count: usize, noun: &str) -> String {
-    format!("{count} {noun}{}", if count == 1 { "" } else { "s" })
-}
 
 /// Formats labels as `k=v,k=v`, sorted by name.
 pub(crate) fn labels<'a>(labels: impl IntoIterator<Item = (&'a String, &'a String)>) -> String {

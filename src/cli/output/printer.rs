@@ -1,6 +1,7 @@
 use std::io::{self, IsTerminal, Write};
 
 use navarch_host::Clock;
+use navarch_util::one_line;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -9,7 +10,7 @@ use super::{
     format::Format,
     json::message_value,
     record::Record,
-    table::{self, Screen, one_line_of},
+    table::{self, Screen},
 };
 use crate::failure::Failure;
 
@@ -89,7 +90,7 @@ impl Printer {
 
     /// Prints a warning from the server to stderr, on one line.
     pub(crate) fn warn(&mut self, warning: &str) {
-        self.note(&one_line_of(&format!("warning: {warning}")));
+        self.note(&one_line(&format!("warning: {warning}")));
     }
 
     /// Returns the selected output format.
@@ -181,8 +182,9 @@ impl Printer {
         if self.format != Format::Json {
             return self.text(yaml);
         }
-        let value = serde_saphyr::from_str::<Value>(yaml)
-            .map_err(|error| Failure::refused(format!("cannot convert the file to JSON: {error}")))?;
+        let value = serde_saphyr::from_str::<Value>(yaml).map_err(|error| {
+            Failure::refused(format!("cannot convert the file to JSON: {error}"))
+        })?;
         self.value(&value)
     }
 

@@ -1,6 +1,7 @@
 use comfy_table::{
     Attribute, Cell as TableCell, Color, ContentArrangement, Row, Table, TableStyle,
 };
+use navarch_util::one_line;
 
 /// The severity of a cell's value, which determines its color.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -93,10 +94,10 @@ pub(crate) fn render(columns: &[Column], rows: &[Vec<Cell>], wide: bool, screen:
         }
         cell
     });
-    table.set_header(one_line(headers.collect()));
+    table.set_header(single_line_row(headers.collect()));
     for row in rows {
         let cells = (0..row.len()).filter(shown).map(|index| cell(&row[index], screen));
-        table.add_row(one_line(cells.collect()));
+        table.add_row(single_line_row(cells.collect()));
     }
     for column in table.column_iter_mut() {
         column.set_padding((0, 2));
@@ -122,7 +123,7 @@ pub(crate) fn render_pairs(pairs: &[(&str, Cell)], screen: Screen) -> String {
     text
 }
 
-fn one_line(cells: Vec<TableCell>) -> Row {
+fn single_line_row(cells: Vec<TableCell>) -> Row {
     let mut row = Row::from(cells);
     row.max_height(1);
     row
@@ -149,13 +150,7 @@ fn ansi_color(style: CellStyle) -> Option<u8> {
 }
 
 fn printable(text: &str) -> String {
-    if text.is_empty() { "-".to_owned() } else { one_line_of(text) }
-}
-
-/// Replaces unprintable characters with spaces, so that untrusted text cannot inject escape
-/// sequences or fake output lines.
-pub(crate) fn one_line_of(text: &str) -> String {
-    text.replace(navarch_outbound::is_unprintable, " ")
+    if text.is_empty() { "-".to_owned() } else { one_line(text) }
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@ use clap::{Args, Subcommand};
 use navarch_client::rpc::{GetPool, ListPools, PausePool, ReportPoolMetrics, RetryPool, ScalePool};
 use navarch_config::nearest;
 use navarch_proto::api;
+use navarch_util::{counted, plural};
 use serde_json::Value;
 
 use super::{
@@ -15,7 +16,7 @@ use super::{
     failure::{Failure, FailureKind},
     group::level,
     invocation::Invocation,
-    output::{Record as _, counted, message_value},
+    output::{Record as _, message_value},
     pause::PauseArguments,
 };
 
@@ -183,7 +184,7 @@ fn scaled(
             Some(_) => "would be",
             None => "will be",
         };
-        let machines = if surplus.len() == 1 { "machine" } else { "machines" };
+        let machines = plural(surplus.len(), "machine", "machines");
         text += &format!("\n{} {machines} {would} drained and terminated:", surplus.len());
         for one in surplus {
             let node = if one.node_id.is_empty() { "no node yet" } else { one.node_id.as_str() };
@@ -237,8 +238,7 @@ fn retried(pool: &api::PoolInfo) -> String {
             "the autoscaler will check again whether waiting jobs need more machines".to_owned()
         }
         0 => "the pool is not below its target size".to_owned(),
-        1 => "it needs 1 more machine".to_owned(),
-        missing => format!("it needs {missing} more machines"),
+        missing => format!("it needs {}", counted(missing, "more machine")),
     };
     format!("the launch backoffs of pool {name} are cleared; {outlook}")
 }

@@ -1,5 +1,6 @@
 use navarch_proto::api::PoolInfo;
 use navarch_proto::timestamp::to_unix_ms;
+use navarch_util::plural;
 
 use crate::output::{Cell, CellStyle, Column, Record, age};
 
@@ -113,7 +114,7 @@ fn note(pool: &PoolInfo, now_ms: u64) -> Cell {
     let is_limited = !pool.external && matches!(pool.mode.as_str(), "observe" | "cordon");
     let reason = if is_limited { format!("{reason}; in {} mode", pool.mode) } else { reason };
     if pool.drifted > 0 {
-        let differ = if pool.drifted == 1 { "machine differs" } else { "machines differ" };
+        let differ = plural(pool.drifted, "machine differs", "machines differ");
         let text = format!("{reason}; {} {differ} from the pool's configuration", pool.drifted);
         return Cell::styled(text, CellStyle::Warning);
     }

@@ -16,6 +16,7 @@ use clap::{Args, Subcommand};
 use navarch_client::rpc::{CancelRollout, PauseRollout, ResumeRollout};
 use navarch_fleet::LIFECYCLE_LEVEL;
 use navarch_proto::api;
+use navarch_util::one_line;
 
 use self::{
     query::{list, present},
@@ -26,7 +27,7 @@ use super::{
     failure::Failure,
     group::level,
     invocation::Invocation,
-    output::{Record as _, message_value, one_line_of},
+    output::{Record as _, message_value},
 };
 
 /// `navarch rollout ...`
@@ -133,7 +134,7 @@ fn changed_text(rollout: &api::RolloutInfo) -> String {
             );
         }
         ("canceled", 1..) => text += &format!("; {in_progress} already in progress will finish"),
-        ("running", _) => text += &format!("; {}", one_line_of(&rollout.message)),
+        ("running", _) => text += &format!("; {}", one_line(&rollout.message)),
         _ => {}
     }
     if *failed > 0 {

@@ -6,6 +6,7 @@ use navarch_fleet::RepairAction;
 use navarch_proto::api::{
     ListNodesRequest, NodeStatus, PlannedNode, RolloutInfo, RolloutPlan, StartRolloutRequest,
 };
+use navarch_util::counted;
 
 use super::{query::present, status};
 use crate::{
@@ -16,7 +17,7 @@ use crate::{
     invocation::Invocation,
     node::{resolve, selector::Selectors},
     output::{
-        Cell, CellStyle, Column, Format, Record as _, Screen, age::humanize, counted, message,
+        Cell, CellStyle, Column, Format, Record as _, Screen, age::humanize, message,
         message_value, render, render_pairs,
     },
 };

@@ -4,12 +4,13 @@ use clap::Args;
 use indicatif::{ProgressBar, ProgressStyle};
 use navarch_client::{Client, rpc::GetRollout};
 use navarch_proto::api::{GetRolloutRequest, RolloutInfo};
+use navarch_util::one_line;
 
 use super::query::{list, present};
 use crate::{
     failure::{Failure, FailureKind},
     invocation::Invocation,
-    output::{Format, message, one_line_of},
+    output::{Format, message},
 };
 
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -104,7 +105,7 @@ pub(super) async fn watch(id: &str, invocation: &mut Invocation) -> Result<(), F
     let RolloutInfo { state, message, .. } = rollout.clone();
     print(rollout, invocation)?;
     let failure =
-        Failure::refused(one_line_of(&format!("rollout {id} has stopped as {state}: {message}")));
+        Failure::refused(one_line(&format!("rollout {id} has stopped as {state}: {message}")));
     match state.as_str() {
         "succeeded" => Ok(()),
         "canceled" => Err(failure),
@@ -129,7 +130,7 @@ impl Display {
         let (done, total) = (done(rollout), total(rollout));
         let first = rollout.nodes.iter().find(|node| node.state == "in-progress");
         let activity = first.map(|node| format!("; {} {}", node.node_id, node.message));
-        let text = one_line_of(&format!("{}{}", rollout.message, activity.unwrap_or_default()));
+        let text = one_line(&format!("{}{}", rollout.message, activity.unwrap_or_default()));
         if !self.bar.is_hidden() {
             self.bar.set_length(total.into());
             self.bar.set_position(done.into());

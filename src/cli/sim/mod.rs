@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand};
 use navarch_config::{ConfigError, format_millis, nearest};
 use navarch_sim::{FullRun, Scenario, shipped};
+use navarch_util::counted;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
@@ -172,8 +173,7 @@ fn verdict(runs: &[FullRun]) -> Result<(), Failure> {
     let failed = runs.iter().flat_map(|full| full.run.assertions.iter().filter(|one| !one.passed));
     match failed.count() {
         0 => Ok(()),
-        1 => Err(Failure::refused("1 assertion failed")),
-        count => Err(Failure::refused(format!("{count} assertions failed"))),
+        count => Err(Failure::refused(format!("{} failed", counted(count, "assertion")))),
     }
 }
 

@@ -1,11 +1,12 @@
 use clap::{Args, ValueEnum};
 use navarch_client::rpc::Explain;
 use navarch_proto::api;
+use navarch_util::one_line;
 
 use crate::{
     failure::Failure,
     invocation::Invocation,
-    output::{Format, Record as _, message_value, one_line_of, topic_label},
+    output::{Format, Record as _, message_value, topic_label},
     pool::suggest_pool,
 };
 
@@ -65,7 +66,7 @@ impl ExplainArguments {
 
 /// Formats an explanation as text, with the most important findings first.
 fn text(explained: &api::ExplainResponse) -> String {
-    let mut lines = vec![one_line_of(&format!("{}: {}", explained.subject, explained.summary))];
+    let mut lines = vec![one_line(&format!("{}: {}", explained.subject, explained.summary))];
     lines.extend(pairs(&explained.findings));
     if !explained.inputs.is_empty() {
         let replay = match explained.reproduced {
@@ -91,7 +92,7 @@ fn text(explained: &api::ExplainResponse) -> String {
 fn pairs(findings: &[api::Finding]) -> Vec<String> {
     let width = findings.iter().map(|one| topic_label(&one.topic).len()).max().unwrap_or(0);
     let line = |one: &api::Finding| {
-        format!("  {:width$}  {}", one_line_of(topic_label(&one.topic)), one_line_of(&one.text))
+        format!("  {:width$}  {}", one_line(topic_label(&one.topic)), one_line(&one.text))
     };
     findings.iter().map(line).collect()
 }
@@ -100,5 +101,5 @@ fn event(event: &api::FleetEvent) -> String {
     let at = event.time.map(|at| at.to_string()).unwrap_or_default();
     let cells = event.cells(0);
     let reason = cells.last().map_or("-", |reason| reason.text());
-    one_line_of(&format!("  {}  {at}  {}  {}  {reason}", event.index, event.kind, event.actor))
+    one_line(&format!("  {}  {at}  {}  {}  {reason}", event.index, event.kind, event.actor))
 }

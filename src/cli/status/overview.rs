@@ -2,6 +2,7 @@ use std::collections::{BTreeSet, HashMap};
 
 use navarch_api::redundancy::{Outlook, Redundancy};
 use navarch_proto::api::{self, ControllerReport, ReplicaInfo};
+use navarch_util::{one_line, plural};
 
 use super::problems;
 use crate::{
@@ -213,11 +214,11 @@ fn single_replica(fleet: &api::GetFleetStatusResponse) -> Cell {
     let count = fleet.single_replica_nodes;
     let named = &fleet.single_replica_node_ids;
     let more = if count as usize > named.len() { ", ..." } else { "" };
-    let subject = if count == 1 { "agent knows" } else { "agents know" };
+    let subject = plural(count, "agent knows", "agents know");
     let text = format!(
         "{count} {subject} only one replica and would be disconnected if it fails ({}{more}); \
          give each agent the addresses of all replicas, or a DNS name that resolves to all",
-        named.join(", ").replace(navarch_outbound::is_unprintable, " ")
+        one_line(&named.join(", "))
     );
     Cell::styled(text, CellStyle::Warning)
 }

@@ -3,11 +3,12 @@
 use navarch_api::{node_counts::NodeCounts, redundancy};
 use navarch_fleet::{Feature, NodeState, Problem, ProblemKind};
 use navarch_proto::api::{GetFleetStatusResponse, NodeInfo, ProblemInfo};
+use navarch_util::one_line;
 
 use super::overview::Overview;
 use crate::{
     node::rows::state_cell,
-    output::{Cell, CellStyle, Column, Screen, age, one_line_of, render, render_pairs},
+    output::{Cell, CellStyle, Column, Screen, age, render, render_pairs},
 };
 
 /// The maximum number of problems to print, unless the output is wide.
@@ -78,10 +79,10 @@ pub(super) fn list(
 ) -> Option<String> {
     let entry = |one: &ProblemInfo| {
         let lasted = one.since.map(|at| format!(" ({})", age::age(Some(&at), now_ms)));
-        let label = one_line_of(&one.kind) + &lasted.unwrap_or_default();
+        let label = one_line(&one.kind) + &lasted.unwrap_or_default();
         let text =
             render_pairs(&[(label.as_str(), Cell::styled(&one.text, CellStyle::Bad))], screen);
-        format!("{text}\n  next: {}", one_line_of(&one.next_command))
+        format!("{text}\n  next: {}", one_line(&one.next_command))
     };
     let limit = if wide { usize::MAX } else { MAX_PRINTED };
     let mut lines: Vec<_> = fleet.problems.iter().take(limit).map(entry).collect();

@@ -1,13 +1,10 @@
 use clap::{Args, ValueEnum};
 use navarch_fleet::some_of;
 use navarch_topology::{Member, NodeNames, slurm_block, slurm_tree};
+use navarch_util::counted;
 
 use super::nodes;
-use crate::{
-    failure::Failure,
-    invocation::Invocation,
-    output::{counted, message},
-};
+use crate::{failure::Failure, invocation::Invocation, output::message};
 
 /// `navarch topology export`
 #[derive(Clone, Debug, Args)]

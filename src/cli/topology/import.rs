@@ -6,6 +6,7 @@ use navarch_fleet::{LocationSource, limits::MAX_REFRESHED};
 use navarch_host::FileLimit;
 use navarch_proto::api::{ImportTopologyRequest, NodeInfo, import_topology_request::Entry};
 use navarch_topology::{Listing, MatchedBy, Member, Placement, Unmatched};
+use navarch_util::counted;
 use serde::Serialize;
 
 use super::nodes;
@@ -14,7 +15,7 @@ use crate::{
     failure::Failure,
     file_argument::read_limited,
     invocation::Invocation,
-    output::{Cell, CellStyle, Column, Format, Printer, counted, render},
+    output::{Cell, CellStyle, Column, Format, Printer, render},
 };
 
 const LISTING_LIMIT: FileLimit = FileLimit::mib(256, "import one InfiniBand fabric at a time");

@@ -4,13 +4,14 @@ use navarch_client::rpc::ListBreakers;
 use navarch_fleet::{BreakerScope, Domain, NodeState, some_of};
 use navarch_proto::api::{BreakerInfo, ListBreakersRequest, NodeInfo};
 use navarch_topology::{Branch, Member};
+use navarch_util::one_line;
 use serde::Serialize;
 
 use super::nodes;
 use crate::{
     failure::Failure,
     invocation::Invocation,
-    output::{Cell, CellStyle, Column, Format, message, one_line_of, render},
+    output::{Cell, CellStyle, Column, Format, message, render},
 };
 
 /// Maximum number of nodes with an unknown location to list by ID, unless the output is wide.
@@ -55,7 +56,7 @@ pub(super) async fn show(pool: &str, invocation: &mut Invocation) -> Result<(), 
         Format::Json | Format::Yaml => printer.value(&rows),
         Format::Name => {
             let mut names = rows.iter().filter_map(|row| row.name.as_deref());
-            names.try_for_each(|name| printer.line(&one_line_of(name)))
+            names.try_for_each(|name| printer.line(&one_line(name)))
         }
         Format::Table | Format::Wide if rows.is_empty() => {
             message("no nodes");

@@ -2,6 +2,7 @@
 
 use navarch_fleet::Mode;
 use navarch_proto::fleet::{ExternalPool, FleetSpec, PoolSpec};
+use navarch_util::excerpt;
 
 use super::{POOL, replace::REPLACE};
 use crate::{
@@ -10,7 +11,7 @@ use crate::{
         declaration::{Key, KeyInfo},
         types::{number, text, text_map},
     },
-    syntax::section::{Section, shown},
+    syntax::section::Section,
 };
 
 /// The keys of a pool that do not concern launches.
@@ -109,7 +110,7 @@ pub(crate) fn check_selectors(file: &Section<'_>, fleet: &FleetSpec) {
             block.problem(key, format!("needs a scheduler with `type: {kind}`; {remedy}"));
         } else if let Some(text) = labels.chain([&external.partition]).find(is_list) {
             let remedy = "write one exact name or value, without lists or patterns";
-            block.problem(key, format!("`{}` can never match; {remedy}", shown(text)));
+            block.problem(key, format!("`{}` can never match; {remedy}", excerpt(text)));
         }
     }
     let is_restricted = |pool: &&PoolSpec| pool.external.is_some() && Mode::of(pool) < Mode::Repair;

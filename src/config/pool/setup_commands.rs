@@ -3,11 +3,9 @@
 
 use std::borrow::Cow;
 
-use crate::syntax::{
-    document::Value,
-    nearest::nearest,
-    section::{Section, shown},
-};
+use navarch_util::excerpt;
+
+use crate::syntax::{document::Value, nearest::nearest, section::Section};
 
 /// Variables that setup commands may use, written as `{{.NodeID}}`.
 pub(crate) const VARIABLES: [&str; 6] =
@@ -116,7 +114,7 @@ fn unknown_variable(name: &str) -> String {
         Some(known) => format!("did you mean `{{{{.{known}}}}}`?"),
         None => format!("valid variables: {}", VARIABLES.join(", ")),
     };
-    format!("there is no variable `{{{{.{}}}}}`; {hint}", shown(name))
+    format!("there is no variable `{{{{.{}}}}}`; {hint}", excerpt(name))
 }
 
 /// Validates the templates in the list under `key`, and reports each error on its line.

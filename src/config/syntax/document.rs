@@ -1,5 +1,6 @@
 use std::{fmt, ops::Range};
 
+use navarch_util::is_invisible;
 use serde::{
     Deserialize, Deserializer,
     de::{MapAccess, SeqAccess, Visitor},
@@ -83,12 +84,6 @@ pub fn parse(report: &Report, text: &str) -> Option<Node> {
             None
         }
     }
-}
-
-/// Returns whether a character is invisible or looks like a space, but YAML treats it as content.
-pub(crate) fn is_invisible(letter: char) -> bool {
-    (letter.is_whitespace() && !letter.is_ascii())
-        || matches!(letter, '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}')
 }
 
 /// Returns an error message suffix with the line of the first invisible character outside a

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use navarch_util::excerpt;
+
 /// Maximum duration: ten years.
 const MAX_MS: u128 = 10 * 365 * 24 * 3_600 * 1_000;
 
@@ -45,7 +47,7 @@ pub enum DurationError {
 ///
 /// Returns a [`DurationError`] if the text is malformed or out of range.
 pub fn parse_duration(text: &str) -> Result<Duration, DurationError> {
-    let owned = || text.chars().take(40).collect::<String>();
+    let owned = || excerpt(text);
     let unsigned = text.strip_prefix('+').unwrap_or(text);
     if let Some(rest) = unsigned.strip_prefix('-') {
         return match nanoseconds(rest) {

@@ -1,7 +1,9 @@
 use std::ops::Range;
 
+use navarch_util::{excerpt, is_invisible};
+
 use super::{
-    document::{Entry, Kind, Node, Value, is_invisible},
+    document::{Entry, Kind, Node, Value},
     nearest::nearest,
     problem::Report,
 };
@@ -85,7 +87,7 @@ impl<'a> Section<'a> {
             Some(key) => format!("did you mean `{key}`?"),
             None => format!("valid keys: {}", known.join(", ")),
         };
-        let message = format!("unknown key `{}`; {hint}", shown(&entry.key));
+        let message = format!("unknown key `{}`; {hint}", excerpt(&entry.key));
         self.report.problem(&self.key(&entry.key), entry.key_span.clone(), message);
     }
 
@@ -98,8 +100,8 @@ impl<'a> Section<'a> {
     /// Returns the full path of `key` in this map.
     pub fn key(&self, key: &str) -> String {
         match self.path.is_empty() {
-            true => shown(key),
-            false => format!("{}.{}", self.path, shown(key)),
+            true => excerpt(key),
+            false => format!("{}.{}", self.path, excerpt(key)),
         }
     }
 
@@ -207,22 +209,7 @@ pub(crate) fn describe(node: &Node) -> String {
         Value::Null => "nothing".to_owned(),
         Value::List(_) => "a list".to_owned(),
         Value::Map(_) => "a map".to_owned(),
-        Value::Scalar { kind: Kind::Text, text } => format!("the text `{}`", shown(text)),
-        Value::Scalar { text, .. } => format!("`{}`", shown(text)),
+        Value::Scalar { kind: Kind::Text, text } => format!("the text `{}`", excerpt(text)),
+        Value::Scalar { text, .. } => format!("`{}`", excerpt(text)),
     }
-}
-
-/// Prepares text from the file for a message by truncating it to 60 characters and replacing
-/// control characters and invisible ones.
-pub(crate) fn shown(text: &str) -> String {
-    let clean = |letter: char| match letter {
-        _ if letter.is_control() => '\u{fffd}'.to_string(),
-        _ if is_invisible(letter) => format!("<invisible U+{:04X}>", u32::from(letter)),
-        _ => letter.to_string(),
-    };
-    let mut short: String = text.chars().take(60).map(clean).collect();
-    if text.chars().nth(60).is_some() {
-        short.push('\u{2026}');
-    }
-    short
 }

@@ -2,11 +2,13 @@
 
 use std::ops::{Range, RangeInclusive};
 
+use navarch_util::excerpt;
+
 use super::{
     document::{Entry, Kind, Node, Value},
     duration::parse_duration,
     nearest::nearest,
-    section::{Section, describe, shown},
+    section::{Section, describe},
 };
 
 /// Maximum length of a single-line string, in bytes. Setup commands have a separate limit.
@@ -68,7 +70,7 @@ impl<'a> Section<'a> {
             Some(choice) => format!("did you mean `{choice}`?"),
             None => format!("one of {}", choices.join(", ")),
         };
-        self.problem(key, format!("unknown value `{}`; {hint}", shown(&text)));
+        self.problem(key, format!("unknown value `{}`; {hint}", excerpt(&text)));
         None
     }
 

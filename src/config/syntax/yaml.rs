@@ -1,5 +1,7 @@
 use std::fmt::Write as _;
 
+use navarch_util::is_invisible;
+
 use super::{
     document::{Entry, Kind, Node, Value, parse as parse_document},
     error::ConfigError,
@@ -191,9 +193,7 @@ impl From<&Node> for Yaml {
 fn literal_block(quoted: &str, indent: usize) -> Option<String> {
     let text: String = serde_json::from_str(quoted).ok()?;
     let body = text.strip_suffix('\n').filter(|body| !body.is_empty() && body.trim() == *body)?;
-    let is_plain = |letter: char| {
-        letter == '\n' || !(letter.is_control() || super::document::is_invisible(letter))
-    };
+    let is_plain = |letter: char| letter == '\n' || !(letter.is_control() || is_invisible(letter));
     let line =
         |line: &str| format!("\n{}{line}", " ".repeat(if line.is_empty() { 0 } else { indent }));
     body.chars().all(is_plain).then(|| format!("|{}", body.lines().map(line).collect::<String>()))

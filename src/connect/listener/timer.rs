@@ -2,14 +2,13 @@ use std::{
     fmt,
     future::Future,
     pin::Pin,
-    sync::{Mutex, PoisonError},
     task::{Context, Poll},
     time::Instant,
 };
 
 use futures::{FutureExt as _, future::BoxFuture};
 use hyper::rt::{Sleep, Timer};
-use navarch_host::Clock;
+use navarch_host::{Clock, Mutex};
 
 /// Adapts the injected clock to hyper's timer.
 ///
@@ -60,7 +59,7 @@ impl Future for ClockSleep {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
-        let sleep = self.0.get_mut().unwrap_or_else(PoisonError::into_inner);
+        let sleep = self.0.get_mut();
         sleep.poll_unpin(context)
     }
 }

@@ -1,9 +1,9 @@
 use std::{
     path::{Path, PathBuf},
-    sync::{Arc, PoisonError, RwLock},
+    sync::Arc,
 };
 
-use navarch_host::FileLimit;
+use navarch_host::{FileLimit, Mutex};
 use tokio_rustls::rustls::{
     ServerConfig,
     crypto::ring,
@@ -32,7 +32,7 @@ pub fn load_tls(certificate: &Path, key: &Path) -> Result<Arc<ServerConfig>, Tls
 pub struct PublicCertificate {
     certificate: PathBuf,
     key: PathBuf,
-    loaded: RwLock<Loaded>,
+    loaded: Mutex<Loaded>,
 }
 
 #[derive(Clone, Debug)]
@@ -49,7 +49,7 @@ impl PublicCertificate {
     ///
     /// See [`load_tls`].
     pub fn load(certificate: &Path, key: &Path) -> Result<Self, TlsError> {
-        let loaded = RwLock::new(read(certificate, key)?);
+        let loaded = Mutex::new(read(certificate, key)?);
         Ok(Self { certificate: certificate.to_owned(), key: key.to_owned(), loaded })
     }
 
@@ -60,7 +60,7 @@ impl PublicCertificate {
     /// See [`load_tls`]. On error, the previous certificate stays in use.
     pub fn reload(&self) -> Result<bool, TlsError> {
         let loaded = read(&self.certificate, &self.key)?;
-        let mut before = self.loaded.write().unwrap_or_else(PoisonError::into_inner);
+        let mut before = self.loaded.lock();
         let has_changed = before.digest != loaded.digest;
         *before = loaded;
         Ok(has_changed)
@@ -86,7 +86,7 @@ impl PublicCertificate {
 
 impl ResolvesServerCert for PublicCertificate {
     fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
-        let loaded = self.loaded.read().unwrap_or_else(PoisonError::into_inner);
+        let loaded = self.loaded.lock();
         Some(Arc::clone(&loaded.certified))
     }
 }

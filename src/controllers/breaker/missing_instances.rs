@@ -1,7 +1,9 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
 };
+
+use navarch_host::Mutex;
 
 /// The IDs of instances that were absent from each provider's last complete listing. The orphans
 /// controller writes them, and the breaker counts them as missing heartbeats. Discarded when the
@@ -37,6 +39,6 @@ impl MissingInstances {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, BTreeSet<String>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

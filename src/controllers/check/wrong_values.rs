@@ -8,6 +8,7 @@ use navarch_proto::{
     api::{CheckRun, CheckRunState},
     fleet::WrongRun,
 };
+use navarch_util::counted;
 
 use super::{
     control::CONTROL_ROUND,
@@ -145,7 +146,6 @@ impl Search<'_> {
             }
             Evidence::Conclusive => "while similar machines computed correctly".to_owned(),
         };
-        let plural = if count == 1 { "" } else { "s" };
-        Some(format!("wrong values in {count} run{plural}, {conclusion}"))
+        Some(format!("wrong values in {}, {conclusion}", counted(count, "run")))
     }
 }

@@ -1,13 +1,9 @@
 //! Reports the cordons and uncordons that a workload system's webhook has not accepted.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use navarch_fleet::{FleetState, LogTime, Node, Problem, ProblemKind};
-use navarch_host::lock;
+use navarch_host::Mutex;
 
 use crate::{
     alert::sources::{ProblemSource, last_known},
@@ -30,7 +26,7 @@ struct Attempt {
 
 impl UndeliveredNotices {
     pub(super) fn record(&self, node: &Node, error: Option<&str>, now: LogTime) {
-        let (key, mut attempts) = (key_of(node), lock(&self.0));
+        let (key, mut attempts) = (key_of(node), self.0.lock());
         let since = attempts.get(&key).and_then(|one| one.problem.as_ref()?.since).unwrap_or(now);
         let problem = error.map(|error| {
             refused(node, "the workload system", error).since(since).alert_after(Duration::ZERO)
@@ -51,7 +47,7 @@ impl ProblemSource for UndeliveredNotices {
             let node = node.filter(|node| !node.is_gone() && !fleet.has_scheduler(node));
             node.is_some_and(|node| key_of(node) == one.key)
         };
-        let mut own = lock(&self.0);
+        let mut own = self.0.lock();
         own.retain(|_, one| is_recent(one.at) && one.problem.as_ref().is_none_or(is_current));
         // A new leader repeats these notifications, so their problems last until its own attempts.
         let is_new = is_recent(fleet.session().opened_at);

@@ -1,7 +1,7 @@
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use navarch_fleet::{FleetState, PoolName};
-use navarch_host::Clock;
+use navarch_host::{Clock, Mutex};
 use navarch_notify::{
     Environment, NodeHealthObserver, NotificationTargets, Notifier, NotifyError,
     has_workload_system, is_scheduler, scheduler,
@@ -112,7 +112,7 @@ fn built<T: Clone, E>(
     spec: &NotifierSpec,
     build: impl Fn(&NotifierSpec) -> Result<T, E>,
 ) -> Result<T, E> {
-    let mut built = built.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut built = built.lock();
     if let Some((_, known)) = built.iter().find(|(known, _)| known == spec) {
         return Ok(known.clone());
     }

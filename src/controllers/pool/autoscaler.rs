@@ -13,6 +13,7 @@ use navarch_scaling::{
     to_inputs, with_demand,
 };
 use navarch_store::leader::{Controller, LeaderSession, Report};
+use navarch_util::truncate;
 
 use crate::{
     compat,
@@ -250,7 +251,7 @@ fn proposal(pool: &Pool, limits: Limits, decision: Decision) -> Option<SetPoolTa
     let is_release = omits_group || (target < pool.target && pool.gang_limit().is_some());
     let starts_cooldown = decision.starts_cooldown() && !is_release;
     let mut reason = decision.reason;
-    reason.truncate(reason.floor_char_boundary(MAX_REASON_BYTES));
+    truncate(&mut reason, MAX_REASON_BYTES);
     let last = pool.decision.as_ref().map_or("", |last| last.cause.as_str());
     let cause = decision.cause.as_str();
     let is_new = cause != last || (decision.cause == Cause::NoData && *pool.reason != *reason);

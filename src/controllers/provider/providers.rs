@@ -1,12 +1,9 @@
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use bytes::Bytes;
 use futures::future::join_all;
 use navarch_fleet::{FleetState, LogTime};
-use navarch_host::{Clock, SharedRng};
+use navarch_host::{Clock, Mutex, SharedRng};
 use navarch_proto::fleet::{PoolSpec, ProviderSpec};
 use navarch_provider::{
     CallCounts, Machine, Provider, ProviderError,
@@ -151,7 +148,7 @@ impl Providers {
 
     fn client(&self, spec: &ProviderSpec) -> Result<Arc<RateLimitedProvider>, String> {
         let name = spec.name.as_str();
-        let mut built = self.built.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut built = self.built.lock();
         if let Some((known, provider)) = built.get(name)
             && is_same_cloud(known, spec)
         {

@@ -1,14 +1,14 @@
 use std::{
     iter,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
 };
 
 use navarch_fleet::LogTime;
-use navarch_host::{Clock, Instant};
+use navarch_host::{Clock, Instant, Mutex};
 use navarch_proto::fleet::ProviderSpec;
 use navarch_provider::{
     CallCounts, CallRate, Provider, ProviderError,
@@ -125,7 +125,7 @@ impl RateLimitedProvider {
 
     /// Returns the interval between calls at the steady rate.
     pub(crate) fn call_interval(&self) -> Duration {
-        self.bucket.lock().unwrap_or_else(PoisonError::into_inner).step
+        self.bucket.lock().step
     }
 
     /// Like `acquire`, but also applies the rate limit for launch requests.
@@ -143,7 +143,7 @@ impl RateLimitedProvider {
         loop {
             let at = reserve(bucket, self.clock.now());
             self.clock.sleep_until(at).await;
-            let paused_until = bucket.lock().unwrap_or_else(PoisonError::into_inner).paused_until;
+            let paused_until = bucket.lock().paused_until;
             if paused_until <= self.clock.now() {
                 return;
             }
@@ -202,7 +202,7 @@ impl RateLimitedProvider {
     fn pause(&self, pause: Duration) {
         let until = self.clock.now() + pause.min(LONGEST_PAUSE);
         for bucket in iter::once(&self.bucket).chain(&self.orders) {
-            let mut bucket = bucket.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut bucket = bucket.lock();
             bucket.paused_until = bucket.paused_until.max(until);
         }
     }
@@ -210,7 +210,7 @@ impl RateLimitedProvider {
 
 /// Reserves the next slot in `bucket` and returns the time at which the call may be made.
 fn reserve(bucket: &Mutex<Bucket>, now: Instant) -> Instant {
-    let mut bucket = bucket.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut bucket = bucket.lock();
     let tolerance = bucket.burst.saturating_sub(bucket.step);
     let start = now.max(bucket.paused_until);
     let ahead = bucket.reserved_until.since(start);

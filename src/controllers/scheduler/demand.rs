@@ -8,6 +8,7 @@ use navarch_proto::fleet::{
     RecordPoolDemand, proposal::Kind,
 };
 use navarch_scheduler::{Demand, IdleCheck, PoolWork, Scheduler, demands};
+use navarch_util::counted;
 
 use super::{
     capacity::{Usage, current_instances, gpus_per_node, partition},
@@ -258,8 +259,7 @@ fn nodes(waiting: &Demand, usage: &Usage<'_>, has_current: bool) -> u32 {
 }
 
 fn summary(scheduler: &str, waiting: &Demand, usage: &Usage<'_>) -> String {
-    let nodes =
-        |count: u32| if count == 1 { "1 node".to_owned() } else { format!("{count} nodes") };
+    let nodes = |count: u32| counted(count, "node");
     let mut summary = format!("{scheduler}: {} busy", nodes(usage.busy));
     for (count, state) in [
         (usage.held + usage.unusable, "unavailable"),

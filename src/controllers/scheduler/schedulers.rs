@@ -1,8 +1,9 @@
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use navarch_fleet::{
     Clearance, FleetState, Instance, LogTime, Node, Observed, Permit, PoolName, Step,
 };
+use navarch_host::Mutex;
 use navarch_notify::is_scheduler;
 use navarch_proto::fleet::NotifierSpec;
 use navarch_provider::ProviderError;
@@ -49,7 +50,7 @@ impl Schedulers {
         let shared = Arc::clone(&polls);
         liveness.witnesses().set_scheduler(Arc::new(move |fleet, node, now| {
             let spec = fleet.notifier_of(node.pool.as_ref());
-            let all = shared.lock().unwrap_or_else(PoisonError::into_inner);
+            let all = shared.lock();
             let poll =
                 all.iter().find(|(known, _)| Some(known) == spec).map(|(_, one)| one.clone());
             drop(all);
@@ -87,7 +88,7 @@ impl Schedulers {
         at_ms: u64,
         what: Result<Arc<SchedulerView>, String>,
     ) {
-        let mut all = self.polls.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.polls.lock();
         all.retain(|(known, _)| known != spec && named.contains(&known));
         all.push((spec.clone(), PollResult { at_ms, what }));
     }
@@ -104,7 +105,7 @@ impl Schedulers {
 
     /// Returns the result of a scheduler's last poll, if it succeeded recently.
     pub(super) fn recent(&self, spec: &NotifierSpec, now_ms: u64) -> Option<Arc<SchedulerView>> {
-        let all = self.polls.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = self.polls.lock();
         let (_, poll) = all.iter().find(|(known, _)| known == spec)?;
         let is_recent = now_ms <= poll.at_ms.saturating_add(MAX_AGE_MS);
         poll.what.as_ref().ok().filter(|_| is_recent).cloned()
@@ -129,7 +130,7 @@ impl Schedulers {
         let Some(spec) = fleet.notifier_of(pool).filter(|spec| is_scheduler(spec)) else {
             return SchedulerAnswer::NoScheduler;
         };
-        let all = self.polls.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = self.polls.lock();
         let Some((_, poll)) = all.iter().find(|(known, _)| known == spec) else {
             return SchedulerAnswer::NotYet;
         };

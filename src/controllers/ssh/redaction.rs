@@ -1,6 +1,8 @@
 //! Redacts setup commands and their output. Both may contain secrets, and failure reasons are kept
 //! in the event log.
 
+use navarch_util::truncated;
+
 /// Maximum number of lines of a command's output to report.
 const MAX_LINES: usize = 5;
 const MAX_BYTES: usize = 400;
@@ -17,7 +19,7 @@ pub(crate) fn program(command: &str) -> &str {
     let mut words = command.lines().filter(|line| !line.trim_start().starts_with('#'));
     let mut words = words.by_ref().flat_map(str::split_whitespace);
     let word = words.find(|word| !word.contains('=')).unwrap_or("sh");
-    &word[..word.floor_char_boundary(40)]
+    truncated(word, 40)
 }
 
 /// Joins the last lines of `output` into one line, without control characters and secrets.

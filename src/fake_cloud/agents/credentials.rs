@@ -1,9 +1,7 @@
-use std::{
-    collections::HashMap,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{collections::HashMap, sync::Arc};
 
 use navarch_client::Client;
+use navarch_host::Mutex;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use secrecy::SecretString;
 
@@ -22,7 +20,7 @@ impl Credentials {
         let end = rest.find(|one: char| !one.is_ascii_alphanumeric() && one != '_' && one != '-');
         let token = &rest[..end.unwrap_or(rest.len())];
         if !token.is_empty() {
-            let mut tokens = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut tokens = self.0.lock();
             tokens.insert(id.to_owned(), token.to_owned().into());
         }
     }
@@ -30,7 +28,7 @@ impl Credentials {
     /// Returns a client with the machine's join token, a client with a newly generated node secret,
     /// and the secret's hash for registration. Returns `None` if the machine has no join token.
     pub(super) fn of(&self, id: &str, base: &Client) -> Option<(Client, Client, Vec<u8>)> {
-        let token = self.0.lock().unwrap_or_else(PoisonError::into_inner).get(id).cloned()?;
+        let token = self.0.lock().get(id).cloned()?;
         let random: [u8; 32] = rand::random();
         let secret = blake3::hash(&random).to_hex().to_string();
         let node = utf8_percent_encode(id, NON_ALPHANUMERIC);

@@ -1,9 +1,9 @@
 use std::{
     collections::{HashMap, VecDeque},
-    sync::{Mutex, PoisonError},
     time::Duration,
 };
 
+use navarch_host::Mutex;
 use navarch_provider::timestamp::{self, millis};
 use serde::{Deserialize, Serialize};
 
@@ -41,7 +41,7 @@ struct Records {
 impl HeartbeatLog {
     /// Returns each node's heartbeat periods, ordered by the node's first heartbeat.
     pub fn all(&self) -> Vec<(String, Vec<HeartbeatPeriod>)> {
-        let records = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let records = self.0.lock();
         let of = |node: &String| {
             let stretches = records.stretches.get(node)?;
             Some((node.clone(), stretches.iter().copied().collect()))
@@ -52,7 +52,7 @@ impl HeartbeatLog {
     /// Records a heartbeat with its send and acknowledgment times. `interval` is the node's current
     /// heartbeat interval.
     pub(super) fn note(&self, node: &str, interval: Duration, sent_ms: u64, acked_ms: u64) {
-        let mut records = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut records = self.0.lock();
         let Records { stretches, order } = &mut *records;
         if !stretches.contains_key(node) {
             order.push_back(node.to_owned());

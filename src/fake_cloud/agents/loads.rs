@@ -1,7 +1,6 @@
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::BTreeMap, sync::MutexGuard};
+
+use navarch_host::Mutex;
 
 /// Default initial GPU utilization of a pool, in percent.
 const INITIAL_UTILIZATION: f64 = 50.0;
@@ -48,7 +47,7 @@ impl Loads {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Ramp>> {
-        self.ramps.lock().unwrap_or_else(PoisonError::into_inner)
+        self.ramps.lock()
     }
 }
 

@@ -1,8 +1,6 @@
-use std::{
-    collections::BTreeMap,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::{collections::BTreeMap, sync::MutexGuard};
 
+use navarch_host::Mutex;
 use tokio::sync::watch;
 
 /// The faults that a simulated agent reports for its node.
@@ -67,7 +65,7 @@ impl NodeFaults {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, NodeFault>> {
-        self.by_node.lock().unwrap_or_else(PoisonError::into_inner)
+        self.by_node.lock()
     }
 }
 

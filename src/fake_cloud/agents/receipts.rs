@@ -1,8 +1,9 @@
 use std::{
     collections::{HashMap, VecDeque},
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::MutexGuard,
 };
 
+use navarch_host::Mutex;
 use navarch_provider::timestamp;
 use serde::Serialize;
 
@@ -81,6 +82,6 @@ impl Receipts {
     }
 
     fn lock(&self) -> MutexGuard<'_, Records> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

@@ -1,9 +1,6 @@
 //! Emulates the Google Compute Engine API. All names come from the REST reference, version v1.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use axum::{
     Extension, Json, Router,
@@ -13,6 +10,7 @@ use axum::{
     response::{IntoResponse as _, Response},
     routing::{get, post},
 };
+use navarch_host::Mutex;
 use navarch_provider::{
     InstanceType, Machine, MachineState, OrderSpec, catalogue::ProviderKind, label_value, labels,
 };
@@ -102,7 +100,7 @@ async fn insert(
         })?;
         let request = query.get("requestId").cloned().unwrap_or_default();
         let name = format!("operation-{}", insert.name);
-        let before = operations.lock().unwrap_or_else(PoisonError::into_inner).get(&name).cloned();
+        let before = operations.lock().get(&name).cloned();
         if let Some(before) = before.filter(|one| one.request == request && one.error.is_none()) {
             return Ok(operation_json(&name, &before));
         }
@@ -137,7 +135,7 @@ async fn insert(
             };
         let operation = Operation { polls: 0, request, error };
         let answer = operation_json(&name, &operation);
-        operations.lock().unwrap_or_else(PoisonError::into_inner).insert(name, operation);
+        operations.lock().insert(name, operation);
         Ok(answer)
     };
     answer(begun.await)
@@ -161,7 +159,7 @@ async fn operation(
 ) -> Response {
     let found = || {
         admit(&service, &headers)?;
-        let mut operations = operations.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut operations = operations.lock();
         let operation = operations.get_mut(&name).ok_or_else(|| no_such(&name))?;
         operation.polls += 1;
         Ok(operation_json(&name, operation))

@@ -1,10 +1,6 @@
-use std::{
-    collections::HashMap,
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::HashMap, time::Duration};
 
-use navarch_host::{Clock, Instant};
+use navarch_host::{Clock, Instant, Mutex};
 
 /// EC2's burst size and refill rate per second for the actions that the provider uses. Source:
 /// "Request throttling for the Amazon EC2 API".
@@ -21,7 +17,7 @@ impl Limits {
         let limit = LIMITS.iter().find(|(name, ..)| name.is_empty() || *name == action);
         let Some((_, capacity, refill)) = limit else { return true };
         let now = clock.now();
-        let mut buckets = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut buckets = self.0.lock();
         let full = f64::from(*capacity);
         let (last, tokens) = buckets.entry(action.to_owned()).or_insert((now, full));
         let gained = now.since(*last).as_secs_f64() * f64::from(*refill);

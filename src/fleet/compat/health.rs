@@ -6,11 +6,12 @@ use navarch_proto::{
     api::{DecidingEvent, HealthStatus},
     fleet,
 };
+use navarch_util::truncated;
 
 use crate::{
     health::model::{Health, HealthFinding, kept_event},
     limits::{MAX_FINDINGS, MAX_REASON_BYTES},
-    text::{cut, stored},
+    text::stored,
     time::LogTime,
 };
 
@@ -98,7 +99,7 @@ impl Health {
     /// Returns the health with one rule's or check's verdict removed. If the earliest unhealthy
     /// event changes, the report count and event timer restart.
     pub(crate) fn cleared_of(&self, rule: &str) -> Self {
-        let rule = cut(rule, MAX_REASON_BYTES);
+        let rule = truncated(rule, MAX_REASON_BYTES);
         let mut next = self.clone();
         next.also = self.also.iter().filter(|finding| *finding.rule != *rule).cloned().collect();
         if *self.rule == *rule {

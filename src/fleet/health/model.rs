@@ -4,10 +4,10 @@ use navarch_proto::{
     api::{DecidingEvent, HealthEventType, HealthStatus},
     timestamp::to_unix_ms,
 };
+use navarch_util::truncated;
 
 use crate::{
     limits::{MAX_EVENT_MESSAGE_BYTES, MAX_ID_BYTES, MAX_REASON_BYTES},
-    text::cut,
     time::LogTime,
 };
 
@@ -91,7 +91,7 @@ impl Health {
 
     /// Returns whether `rule` has an active unhealthy verdict on the node.
     pub fn is_found_by(&self, rule: &str) -> bool {
-        let rule = cut(rule, MAX_REASON_BYTES);
+        let rule = truncated(rule, MAX_REASON_BYTES);
         self.standing_rules().any(|active| **active == *rule)
     }
 
@@ -129,12 +129,12 @@ pub(crate) fn kept_event(event: &DecidingEvent, now: LogTime) -> DecidingEvent {
         event_type: event.event_type,
         code: event.code,
         gpu_index: event.gpu_index,
-        gpu_uuid: cut(&event.gpu_uuid, MAX_ID_BYTES).to_owned(),
-        message: cut(&event.message, MAX_EVENT_MESSAGE_BYTES).to_owned(),
+        gpu_uuid: truncated(&event.gpu_uuid, MAX_ID_BYTES).to_owned(),
+        message: truncated(&event.message, MAX_EVENT_MESSAGE_BYTES).to_owned(),
         timestamp: event.timestamp,
         reported_at: Some(now.to_timestamp()),
-        action: cut(&event.action, MAX_ID_BYTES).to_owned(),
-        requested_by: cut(&event.requested_by, MAX_ID_BYTES).to_owned(),
+        action: truncated(&event.action, MAX_ID_BYTES).to_owned(),
+        requested_by: truncated(&event.requested_by, MAX_ID_BYTES).to_owned(),
         leaves_at: event.leaves_at,
     }
 }

@@ -5,6 +5,7 @@ use navarch_proto::{
     api::{HealthEventType, Incident},
     fleet::{FailureKind, MachineActivity},
 };
+use navarch_util::truncated;
 
 use super::{ledger::Account, model::IncidentClass};
 use crate::{
@@ -21,7 +22,6 @@ use crate::{
     },
     scheduler::readiness::SCHEDULER_RULE,
     state::FleetState,
-    text::cut,
     time::LogTime,
 };
 
@@ -41,7 +41,7 @@ pub(super) struct Outage {
 
 impl Outage {
     fn new(class: IncidentClass, fault: &str, description: &str) -> Self {
-        let description = cut(description, MAX_EVENT_MESSAGE_BYTES).to_owned();
+        let description = truncated(description, MAX_EVENT_MESSAGE_BYTES).to_owned();
         Self { class, fault: fault.to_owned(), description, since: None }
     }
 
@@ -55,7 +55,7 @@ pub(super) fn fault_name(condition: &Condition) -> String {
     match condition.event.as_deref().filter(|one| one.event_type() != HealthEventType::Unknown) {
         Some(event) => gpu_records::fault(event.event_type(), event.code).replace(' ', "-"),
         None if condition.rule.is_empty() => "unknown".to_owned(),
-        None => cut(&condition.rule, MAX_NAME_BYTES).to_owned(),
+        None => truncated(&condition.rule, MAX_NAME_BYTES).to_owned(),
     }
 }
 

@@ -1,5 +1,7 @@
 use std::{fmt, sync::Arc};
 
+use navarch_util::doubled_ms;
+
 use super::model::Instance;
 use crate::{
     ids::{InstanceId, ProviderName},
@@ -87,7 +89,7 @@ impl LaunchFailures {
                 // The first failed launch may be a coincidence, so the backoff starts with the
                 // second failure.
                 let doublings = tries.checked_sub(1);
-                let pauses = doublings.map_or(0, |doublings| 2_u64.saturating_pow(doublings));
+                let pauses = doublings.map_or(0, |doublings| doubled_ms(1, doublings));
                 let pause_ms = first_pause_ms.saturating_mul(pauses.min(LONGEST_LAUNCH_BACKOFF));
                 Self { until: now.plus_ms(pause_ms), ..after }
             }

@@ -2,9 +2,9 @@
 //! `SOURCE STATE REASON`, which all nodes with the same coverage share.
 
 use navarch_proto::api::SourceCoverage;
+use navarch_util::truncated;
 
 use super::model::Node;
-use crate::text::cut;
 
 /// The node label in which an agent counts the GPUs that may run work, but that it cannot read.
 pub const UNREAD_GPUS_LABEL: &str = "navarch.unread-gpus";
@@ -35,7 +35,7 @@ impl CoverageState {
         SourceCoverage {
             source: source.to_owned(),
             state: self.name().to_owned(),
-            reason: cut(reason, MAX_REASON_BYTES).replace(char::is_control, " "),
+            reason: truncated(reason, MAX_REASON_BYTES).replace(char::is_control, " "),
         }
     }
 

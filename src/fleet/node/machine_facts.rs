@@ -3,8 +3,9 @@
 
 use std::collections::BTreeMap;
 
+use navarch_util::truncated;
+
 use super::model::Node;
-use crate::text::cut;
 
 const MAX_FACTS: usize = 16;
 const MAX_KEY_BYTES: usize = 32;
@@ -20,7 +21,7 @@ impl Node {
 
     /// Encodes the reported machine facts for storage, or returns `None` if they are unchanged.
     pub fn changed_machine_facts(&self, facts: &BTreeMap<String, String>) -> Option<String> {
-        let clean = |text, limit| cut(text, limit).replace(char::is_control, " ");
+        let clean = |text, limit| truncated(text, limit).replace(char::is_control, " ");
         let lines = facts.iter().take(MAX_FACTS).map(|(key, value)| {
             let key = clean(key, MAX_KEY_BYTES).replace('=', " ");
             format!("{key}={}\n", clean(value, MAX_VALUE_BYTES))

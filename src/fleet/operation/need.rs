@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use navarch_proto::fleet::{PoolSpec, not_ready::Verdict};
+use navarch_util::truncated;
 
 use super::{
     model::{Cause, Operation, OperationId, OperationState, Step},
@@ -19,7 +20,7 @@ use crate::{
     node::{liveness::Liveness, model::Node},
     rollout::id::RolloutId,
     state::FleetState,
-    text::{cut, stored},
+    text::stored,
     time::{DAY_MS, LogTime},
 };
 
@@ -45,7 +46,7 @@ impl Need {
     }
 
     pub(crate) fn descriptions(&self) -> Vec<String> {
-        self.conditions.iter().map(|text| cut(text, MAX_REASON_BYTES).to_owned()).collect()
+        self.conditions.iter().map(|text| truncated(text, MAX_REASON_BYTES).to_owned()).collect()
     }
 
     /// Builds the operation's record. The caller fills in its ID, actor and steps.

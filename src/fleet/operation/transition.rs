@@ -1,6 +1,8 @@
 //! Finds the lifecycle changes of a node that need no safety check, because they disrupt nothing:
 //! an operation is created, finishes a step, changes its plan or ends.
 
+use navarch_util::truncated;
+
 use super::{
     hold::DrainRequest,
     model::{Cause, Operation, OperationState, Step, StepResult},
@@ -12,7 +14,6 @@ use crate::{
     limits::MAX_REASON_BYTES,
     node::{command::CommandState, model::Node},
     state::FleetState,
-    text::cut,
     time::LogTime,
 };
 
@@ -148,7 +149,7 @@ impl FleetState {
             need if is_open && differs(&need) => Some(Transition::Replan(need)),
             // The operation's reason must describe the node's earliest cloud interruption notice.
             need if need.cause == Cause::Interruption
-                && cut(&need.reason, MAX_REASON_BYTES) != &*operation.reason =>
+                && truncated(&need.reason, MAX_REASON_BYTES) != &*operation.reason =>
             {
                 Some(Transition::Restate(need))
             }

@@ -4,13 +4,13 @@ use navarch_proto::{
     api::FleetPause,
     fleet::{Accepted, PauseFleet},
 };
+use navarch_util::truncated;
 
 use crate::{
     event::{Context, Event, EventKind, Subject},
     limits::MAX_REASON_BYTES,
     outcome::Refusal,
     state::FleetState,
-    text::cut,
     time::{LogTime, ms_or_zero},
 };
 
@@ -33,7 +33,7 @@ pub(crate) fn apply(
     let kept = before.filter(|_| proposal.reason.is_empty());
     let reason = kept.map_or(&proposal.reason, |pause| &pause.reason);
     let after = proposal.paused.then(|| FleetPause {
-        reason: cut(reason, MAX_REASON_BYTES).to_owned(),
+        reason: truncated(reason, MAX_REASON_BYTES).to_owned(),
         actor: kept.map_or(context.actor, |pause| pause.actor.as_str()).to_owned(),
         since: before.map_or(Some(context.now.to_timestamp()), |pause| pause.since),
         until: until.map(LogTime::to_timestamp),

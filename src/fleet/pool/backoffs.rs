@@ -1,5 +1,7 @@
 //! The delays during which waiting work launches no machines, after attempts that did not start it.
 
+use navarch_util::doubled_ms;
+
 use super::model::Pool;
 use crate::{
     problem::model::{Problem, ProblemKind},
@@ -12,7 +14,7 @@ const MAX_DOUBLINGS: u32 = 5;
 
 /// Returns `first_ms`, doubled for each earlier failure up to a limit.
 pub fn doubled_delay_ms(first_ms: u64, earlier_failures: u32) -> u64 {
-    first_ms.saturating_mul(1 << earlier_failures.min(MAX_DOUBLINGS))
+    doubled_ms(first_ms, earlier_failures.min(MAX_DOUBLINGS))
 }
 
 /// Reports a pool that has had to pause its launches. The problem lasts through further attempts,

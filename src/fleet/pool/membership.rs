@@ -4,6 +4,7 @@
 //! match, and these rules decide the rest.
 
 use navarch_proto::fleet::{ExternalPool, PoolSpec, SelectionGaps};
+use navarch_util::plural;
 
 use super::model::Pool;
 use crate::{
@@ -165,7 +166,7 @@ impl FleetState {
                 format!("compare `pools.{}.external.{key}` with `{command}`", pool.name),
             ));
         }
-        let nodes = if without_agent == 1 { "node that has" } else { "nodes that have" };
+        let nodes = plural(without_agent, "node that has", "nodes that have");
         let more = if without_agent as usize > examples.len() { " and others" } else { "" };
         let (selector, examples) = (selector(external), examples.join(", "));
         (without_agent > 0).then(|| {

@@ -7,6 +7,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use navarch_proto::api::{PoolInfo, SparesInfo};
+use navarch_util::plural;
 
 use super::{mode::Mode, model::Pool};
 use crate::{
@@ -316,8 +317,7 @@ pub fn spares_shortfall(pool: &PoolInfo) -> Option<String> {
     ];
     let causes = causes.into_iter().filter_map(|(count, state)| match count {
         0 => None,
-        1 => Some(format!("1 machine is {state}")),
-        _ => Some(format!("{count} machines are {state}")),
+        _ => Some(format!("{count} {} {state}", plural(count, "machine is", "machines are"))),
     });
     let text = causes.collect::<Vec<_>>().join(", ");
     Some(match text.is_empty() {

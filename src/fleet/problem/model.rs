@@ -1,12 +1,12 @@
 use std::time::Duration;
 
 use navarch_proto::{api::ProblemInfo, fleet::ProblemRecord};
+use navarch_util::truncated;
 
 use crate::{
     ids::NodeId,
     limits::{MAX_ID_BYTES, MAX_REASON_BYTES},
     node::model::Node,
-    text::cut,
     time::{LogTime, ms_or_zero},
 };
 
@@ -135,7 +135,7 @@ impl Problem {
         let key = if id.is_empty() { kind.name().to_owned() } else { format!("{kind}/{id}") };
         Self {
             kind,
-            key: cut(&key, MAX_ID_BYTES).to_owned(),
+            key: truncated(&key, MAX_ID_BYTES).to_owned(),
             subject: "fleet".to_owned(),
             text: text.into(),
             next: next.into(),
@@ -213,7 +213,10 @@ impl Problem {
     pub fn alert_text(&self) -> String {
         let next = Some(format!("; next: `{}`", self.next));
         let next = next.filter(|next| next.len() <= MAX_REASON_BYTES / 2).unwrap_or_default();
-        format!("{}{next}", cut(self.text.trim_end_matches('.'), MAX_REASON_BYTES - next.len()))
+        format!(
+            "{}{next}",
+            truncated(self.text.trim_end_matches('.'), MAX_REASON_BYTES - next.len())
+        )
     }
 
     /// Converts the problem to its API message.
@@ -235,7 +238,7 @@ impl Problem {
         ProblemRecord {
             key: self.key.clone(),
             subject: self.subject.clone(),
-            text: cut(&self.text, MAX_REASON_BYTES).to_owned(),
+            text: truncated(&self.text, MAX_REASON_BYTES).to_owned(),
             next_command: self.next.clone(),
             since_ms: ms_or_zero(self.since),
             pools: self.pools.clone(),

@@ -1,5 +1,7 @@
 use std::{fmt, sync::Arc};
 
+use navarch_util::doubled_ms;
+
 use crate::{
     ids::ProviderName,
     limits::{FIRST_BACKOFF_MS, LONGEST_BACKOFF_MS},
@@ -95,7 +97,7 @@ impl Backoff {
     /// Returns the backoff after one more failure.
     pub(crate) fn after(before: Option<Self>, bad_gpu: bool, now: LogTime) -> Self {
         let failures = before.map_or(1, |backoff| backoff.failures.saturating_add(1));
-        let doubled = 2_u64.saturating_pow(failures - 1).saturating_mul(FIRST_BACKOFF_MS);
+        let doubled = doubled_ms(FIRST_BACKOFF_MS, failures - 1);
         Self { until: now.plus_ms(doubled.min(LONGEST_BACKOFF_MS)), failures, bad_gpu }
     }
 

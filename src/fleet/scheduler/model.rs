@@ -1,11 +1,9 @@
 use std::sync::Arc;
 
 use navarch_proto::fleet::{MachineActivity, NotReady, SchedulerNodeRecord};
+use navarch_util::truncated;
 
-use crate::{
-    limits::MAX_REASON_BYTES,
-    text::{cut, stored},
-};
+use crate::{limits::MAX_REASON_BYTES, text::stored};
 
 /// A node's status as its scheduler reports it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -38,7 +36,7 @@ impl SchedulerStatus {
             taken_over_ms: record.taken_over_ms,
             waits_for: stored(&record.waits_for, MAX_REASON_BYTES),
             not_ready: record.not_ready.as_ref().map(|one| NotReady {
-                reason: cut(&one.reason, MAX_REASON_BYTES).to_owned(),
+                reason: truncated(&one.reason, MAX_REASON_BYTES).to_owned(),
                 ..*one
             }),
         }

@@ -1,9 +1,9 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::{Path, PathBuf},
-    sync::{Mutex, PoisonError},
 };
 
+use navarch_host::Mutex;
 use serde_json::Value;
 
 use super::checks::quotable;
@@ -49,7 +49,7 @@ impl IgnoredKeys {
     /// Logs a warning that names the keys, unless the last one for this file and context named the
     /// same keys. Returns whether it logged one.
     pub fn warn_once(&self, path: &Path, context: &str) -> bool {
-        let mut logged = LOGGED.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut logged = LOGGED.lock();
         let source = (path.to_owned(), context.to_owned());
         if self.0.is_empty() || logged.get(&source) == Some(&self.0) {
             return false;

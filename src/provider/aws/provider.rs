@@ -1,10 +1,10 @@
 use std::{
     collections::{BTreeMap, HashMap},
-    sync::{Mutex, PoisonError},
     time::Duration,
 };
 
 use async_trait::async_trait;
+use navarch_host::Mutex;
 use navarch_proto::fleet::ProviderSpec;
 
 use super::{
@@ -145,7 +145,7 @@ impl AwsProvider {
     }
 
     fn cache_regions(&self, machines: &[Machine]) {
-        let mut locations = self.locations.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut locations = self.locations.lock();
         locations.extend(machines.iter().map(|one| (one.id.clone(), one.region.clone())));
         for machine in machines {
             self.not_found.seen(&machine.id);
@@ -154,7 +154,7 @@ impl AwsProvider {
 
     /// Returns the regions to search for a machine: its cached region, or else all regions.
     fn regions_of(&self, id: &str) -> Vec<String> {
-        let locations = self.locations.lock().unwrap_or_else(PoisonError::into_inner);
+        let locations = self.locations.lock();
         match locations.get(id) {
             Some(region) => vec![region.clone()],
             None => self.ec2.regions().map(ToOwned::to_owned).collect(),

@@ -1,8 +1,7 @@
 //! Sends terminations in batches, because EC2's API rate limit is shared by the whole account
 //! ("Request throttling for the Amazon EC2 API").
 
-use std::sync::{Mutex, PoisonError};
-
+use navarch_host::Mutex;
 use tokio::sync::oneshot;
 
 use super::{
@@ -61,7 +60,7 @@ impl Terminations {
     }
 
     fn waiting(&self) -> std::sync::MutexGuard<'_, Vec<Waiting>> {
-        self.waiting.lock().unwrap_or_else(PoisonError::into_inner)
+        self.waiting.lock()
     }
 
     async fn send_batch(&self, ec2: &Ec2, group: &(String, u64)) {

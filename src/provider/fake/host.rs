@@ -1,10 +1,10 @@
 use std::{
     collections::HashMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
     time::Duration,
 };
 
-use navarch_host::{Clock, Spawner, TaskHandle};
+use navarch_host::{Clock, Mutex, Spawner, TaskHandle};
 
 use super::booter::{AgentHandle, AgentLauncher};
 use crate::Machine;
@@ -102,6 +102,6 @@ impl MachineHost {
     }
 
     fn lock(&self) -> MutexGuard<'_, Slots> {
-        self.slots.lock().unwrap_or_else(PoisonError::into_inner)
+        self.slots.lock()
     }
 }

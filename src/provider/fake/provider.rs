@@ -1,10 +1,10 @@
 use std::{
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
     time::Duration,
 };
 
 use async_trait::async_trait;
-use navarch_host::{Clock, Spawner};
+use navarch_host::{Clock, Mutex, Spawner};
 
 use super::{
     booter::AgentLauncher,
@@ -82,7 +82,7 @@ impl FakeProvider {
     }
 
     fn cloud(&self) -> MutexGuard<'_, SimulatedCloud> {
-        self.cloud.lock().unwrap_or_else(PoisonError::into_inner)
+        self.cloud.lock()
     }
 }
 

@@ -1,14 +1,11 @@
 //! Workload identity federation and impersonation, through Google's own library.
 
-use std::{
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::time::Duration;
 
 use google_cloud_auth::credentials::{
     AccessTokenCredentials, external_account, external_account_authorized_user, impersonated,
 };
-use navarch_host::guarded;
+use navarch_host::{Mutex, guarded};
 use navarch_outbound::{causes, quote_up_to};
 use reqwest::Url;
 use secrecy::SecretString;
@@ -69,10 +66,10 @@ impl Federation {
 
     pub(super) async fn token(&self, services: &Services) -> Result<SecretString, ProviderError> {
         let fetch = async {
-            let cached = self.credentials.lock().unwrap_or_else(PoisonError::into_inner).take();
+            let cached = self.credentials.lock().take();
             let credentials = cached.map_or_else(|| self.build(), Ok)?;
             let token = credentials.access_token().await.map_err(|error| causes(&error))?;
-            *self.credentials.lock().unwrap_or_else(PoisonError::into_inner) = Some(credentials);
+            *self.credentials.lock() = Some(credentials);
             Ok(token.token.into())
         };
         let fetched = guarded(&services.clock, TIMEOUT, fetch).await;

@@ -1,6 +1,6 @@
 //! Sends a Compute Engine insert request and tracks its operation until it finishes.
 
-use std::{sync::PoisonError, time::Duration};
+use std::time::Duration;
 
 use reqwest::{Method, StatusCode};
 use serde_json::Value;
@@ -129,7 +129,7 @@ impl GcpProvider {
     }
 
     fn remember(&self, machine: &str, operation: (String, String)) {
-        let mut unfinished = self.unfinished.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut unfinished = self.unfinished.lock();
         unfinished.insert(machine.to_owned(), operation);
         // If too many unfinished launches are tracked, drop the oldest. Its machine name sorts
         // first.
@@ -140,8 +140,7 @@ impl GcpProvider {
 
     /// Returns the error of an insert operation that failed after this replica stopped waiting.
     pub(super) async fn late_failure(&self, machine: &str) -> Option<ProviderError> {
-        let known =
-            self.unfinished.lock().unwrap_or_else(PoisonError::into_inner).get(machine).cloned();
+        let known = self.unfinished.lock().get(machine).cloned();
         let (zone, operation) = known?;
         self.failure(&zone, &operation).await
     }

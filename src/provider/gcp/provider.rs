@@ -1,10 +1,10 @@
 use std::{
     collections::{BTreeMap, HashMap},
-    sync::{Mutex, PoisonError},
     time::Duration,
 };
 
 use async_trait::async_trait;
+use navarch_host::Mutex;
 use navarch_outbound::Reply;
 use navarch_proto::fleet::ProviderSpec;
 use reqwest::{Method, RequestBuilder, StatusCode};
@@ -169,7 +169,7 @@ impl GcpProvider {
         let instances = self.instances(filter).await?.into_iter();
         let instances = instances.inspect(|one| self.stopped.record(&one.name, one.is_stopped()));
         let machines: Vec<_> = instances.map(|one| one.into_machine(self.options())).collect();
-        let mut zones = self.zones.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut zones = self.zones.lock();
         zones.extend(machines.iter().map(|one| (one.id.clone(), one.zone.clone())));
         Ok(machines)
     }
@@ -182,7 +182,7 @@ impl GcpProvider {
     /// Returns a machine's zone, or `None` if the machine does not exist.
     async fn zone_of(&self, name: &str) -> Result<Option<String>, ProviderError> {
         let known = {
-            let zones = self.zones.lock().unwrap_or_else(PoisonError::into_inner);
+            let zones = self.zones.lock();
             zones.get(name).cloned()
         };
         match known {
@@ -218,7 +218,7 @@ fn labeled((name, value): (&str, &str)) -> String {
 impl Provider for GcpProvider {
     async fn order(&self, order: &Order, session: u64) -> Result<Machine, ProviderError> {
         let machine = self.launch(order, session).await?;
-        let mut zones = self.zones.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut zones = self.zones.lock();
         zones.insert(machine.id.clone(), machine.zone.clone());
         Ok(machine)
     }
@@ -265,7 +265,7 @@ impl Provider for GcpProvider {
     }
 
     fn zones(&self, instance_type: &str, wanted: &str) -> Vec<String> {
-        let zones_by_type = self.zones_by_type.lock().unwrap_or_else(PoisonError::into_inner);
+        let zones_by_type = self.zones_by_type.lock();
         let zones = zones_by_type.get(instance_type).into_iter().flatten();
         zones.filter(|zone| region(zone) == wanted).cloned().collect()
     }
@@ -353,7 +353,7 @@ impl Provider for GcpProvider {
             zones_by_type.entry(offer.name.clone()).or_default().push(offer.zone().to_owned());
             offers.extend(offer.offer(self.options()));
         }
-        *self.zones_by_type.lock().unwrap_or_else(PoisonError::into_inner) = zones_by_type;
+        *self.zones_by_type.lock() = zones_by_type;
         Ok(merged(offers))
     }
 }

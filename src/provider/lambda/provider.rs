@@ -1,11 +1,11 @@
 use std::{
     collections::{BTreeMap, HashMap},
-    sync::{Mutex, PoisonError},
     time::Duration,
 };
 
 use async_trait::async_trait;
 use navarch_config::LAMBDA_URL;
+use navarch_host::Mutex;
 use navarch_outbound::Reply;
 use navarch_proto::fleet::ProviderSpec;
 use reqwest::{Method, RequestBuilder, StatusCode};
@@ -70,7 +70,7 @@ impl LambdaProvider {
     /// empty or a duplicate, by its Lambda ID.
     async fn machines(&self) -> Result<Vec<Machine>, ProviderError> {
         let mut listed: Vec<Instance> = self.read(&["instances"]).await?;
-        let mut ids = self.ids.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut ids = self.ids.lock();
         let name = |one: &Instance| {
             one.launch_name().or(one.name.as_deref()).unwrap_or_default().to_owned()
         };
@@ -97,9 +97,7 @@ impl LambdaProvider {
 
     /// Returns Lambda's ID for a machine, or `None` if the machine has not appeared in any listing.
     async fn id_of(&self, provider_ref: &str) -> Result<Option<String>, ProviderError> {
-        let known = |ids: &Mutex<HashMap<String, String>>| {
-            ids.lock().unwrap_or_else(PoisonError::into_inner).get(provider_ref).cloned()
-        };
+        let known = |ids: &Mutex<HashMap<String, String>>| ids.lock().get(provider_ref).cloned();
         if let Some(id) = known(&self.ids) {
             return Ok(Some(id));
         }
@@ -184,7 +182,7 @@ impl Provider for LambdaProvider {
             return Err(ProviderError::Ambiguous(message));
         };
         {
-            let mut ids = self.ids.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut ids = self.ids.lock();
             ids.insert(spec.name.clone(), id.clone());
         }
         // Fetch the machine's price and GPUs. The launch has succeeded even if this call fails.

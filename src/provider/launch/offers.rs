@@ -1,9 +1,6 @@
-use std::{
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
-use navarch_host::{Clock, Instant};
+use navarch_host::{Clock, Instant, Mutex};
 
 use crate::{InstanceType, ProviderError};
 
@@ -47,7 +44,7 @@ impl Offers {
     ) {
         let now = clock.now();
         {
-            let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut cache = self.cache.lock();
             if cache.queried_at.is_some_and(|at| now.since(at) < REFRESH_INTERVAL) {
                 return;
             }
@@ -55,7 +52,7 @@ impl Offers {
         }
         match clock.timeout(QUERY_TIMEOUT, query).await {
             Ok(Ok(types)) => {
-                let mut cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut cache = self.cache.lock();
                 cache.answer = Some((clock.now(), Arc::new(types)));
             }
             Ok(Err(error)) => tracing::warn!(%error, "cannot list the provider's instance types"),
@@ -66,7 +63,7 @@ impl Offers {
     /// Returns the price of `instance_type` and its availability in any of `regions`. An empty
     /// region matches every region.
     pub fn of(&self, instance_type: &str, regions: &[String], now: Instant) -> Offer {
-        let cache = self.cache.lock().unwrap_or_else(PoisonError::into_inner);
+        let cache = self.cache.lock();
         let answer = cache.answer.as_ref().filter(|(at, _)| now.since(*at) <= STALE);
         let Some((_, types)) = answer else { return Offer::default() };
         let Some(found) = types.iter().find(|one| one.name == instance_type) else {

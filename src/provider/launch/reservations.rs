@@ -1,11 +1,7 @@
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use navarch_fleet::{LogTime, NEAR_MS};
-use navarch_host::Clock;
+use navarch_host::{Clock, Mutex};
 use navarch_proto::fleet::PoolProvider;
 
 use crate::{ProviderError, Reservation};
@@ -45,7 +41,7 @@ impl Reservations {
         (clock, now): (&Clock, LogTime),
         query: impl Future<Output = Result<Vec<Reservation>, ProviderError>>,
     ) {
-        let cache = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let cache = || self.0.lock();
         {
             let mut cache = cache();
             if cache.get(id).is_some_and(|(at, _)| now < at.plus_ms(REFRESH_MS)) {
@@ -67,7 +63,7 @@ impl Reservations {
 
     /// Returns the cached query result for a reservation, unless it is too old.
     pub fn get(&self, id: &str, now: LogTime) -> Option<Arc<Reading>> {
-        let cache = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let cache = self.0.lock();
         cache.get(id)?.1.clone().filter(|reading| now < reading.at.plus_ms(STALE_MS))
     }
 }

@@ -1,8 +1,9 @@
 use std::{
     collections::BTreeMap,
-    sync::{Mutex, MutexGuard, PoisonError, atomic::AtomicBool},
+    sync::{MutexGuard, atomic::AtomicBool},
 };
 
+use navarch_host::Mutex;
 use navarch_proto::fleet::StaticHost;
 use serde::{Deserialize, Serialize};
 
@@ -93,7 +94,7 @@ impl Host {
     }
 
     pub(super) fn known(&self) -> MutexGuard<'_, HostStatus> {
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        self.known.lock()
     }
 
     pub(super) fn is_free(&self) -> bool {

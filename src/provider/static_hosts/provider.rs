@@ -1,12 +1,11 @@
 use std::{
     collections::{BTreeMap, HashMap},
-    sync::{Mutex, PoisonError},
     time::Duration,
 };
 
 use async_trait::async_trait;
 use futures::future::join_all;
-use navarch_host::Instant;
+use navarch_host::{Instant, Mutex};
 use navarch_outbound::TransportError;
 use navarch_proto::fleet::{ProviderSpec, StaticHost};
 
@@ -111,7 +110,7 @@ impl StaticProvider {
     /// If an earlier attempt to allocate a host to this launch got no response, polls that host to
     /// learn the result.
     async fn resolve_lost_claim(&self, order: &str) -> Result<(), ProviderError> {
-        let lost = || self.lost.lock().unwrap_or_else(PoisonError::into_inner);
+        let lost = || self.lost.lock();
         let Some(host) = lost().get(order).and_then(|at| self.rack.hosts.get(*at)) else {
             return Ok(());
         };
@@ -152,7 +151,7 @@ impl StaticProvider {
             Ok(_) | Err(TransportError::NotSent(_)) => Ok(()),
             Err(TransportError::Lost(why)) => {
                 let at = self.rack.hosts.iter().position(|one| std::ptr::eq(one, host));
-                let mut lost = self.lost.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut lost = self.lost.lock();
                 lost.extend(at.map(|at| (order.to_owned(), at)));
                 Err(ProviderError::Ambiguous(format!(
                     "lost the SSH connection while allocating host {}: {why}",
@@ -174,7 +173,7 @@ impl StaticProvider {
             silent += 1;
             let Some(controller) = &host.controller else { continue };
             let woken = {
-                let woken = self.woken.lock().unwrap_or_else(PoisonError::into_inner);
+                let woken = self.woken.lock();
                 woken.get(&host.name()).filter(|(_, at)| now.since(*at) < BOOT_TIME).cloned()
             };
             match woken {
@@ -195,7 +194,7 @@ impl StaticProvider {
                 bmc_error = format!("; the BMC of {}: {error}", host.name());
             }
             if switched_on == Ok(true) {
-                let mut woken = self.woken.lock().unwrap_or_else(PoisonError::into_inner);
+                let mut woken = self.woken.lock();
                 woken.insert(host.name(), (order.to_owned(), now));
                 return ProviderError::Unreachable(format!(
                     "host {} was powered on; waiting for it to boot",

@@ -1,7 +1,8 @@
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use async_trait::async_trait;
 use navarch_fleet::FleetState;
+use navarch_host::Mutex;
 use navarch_proto::fleet::PoolSpec;
 use navarch_store::liveness::Liveness;
 
@@ -62,7 +63,7 @@ impl Heartbeats {
         MetricsQuery { fleet, pool, now_ms, .. }: MetricsQuery<'_>,
         value: fn(&UtilizationMeans, &PoolSpec) -> T,
     ) -> T {
-        let prepared = self.means.lock().unwrap_or_else(PoisonError::into_inner);
+        let prepared = self.means.lock();
         if prepared.include(pool, now_ms) {
             return value(&prepared, pool);
         }
@@ -79,7 +80,7 @@ impl MetricsSource for Heartbeats {
 
     fn prepare(&self, pass: AutoscalerPass<'_>) {
         let means = UtilizationMeans::of(pass, Some(&self.liveness));
-        *self.means.lock().unwrap_or_else(PoisonError::into_inner) = means;
+        *self.means.lock() = means;
     }
 
     fn utilization_ceiling(&self, query: MetricsQuery<'_>) -> Option<f64> {

@@ -1,9 +1,7 @@
-use std::{
-    collections::{BTreeMap, VecDeque},
-    sync::{Mutex, PoisonError},
-};
+use std::collections::{BTreeMap, VecDeque};
 
 use navarch_fleet::limits::MAX_POOLS;
+use navarch_host::Mutex;
 
 use crate::Sample;
 
@@ -19,7 +17,7 @@ impl Histories {
     /// Records a sample unless it is within `min_gap_ms` of the previous one, and returns the
     /// pool's history.
     pub(super) fn record(&self, pool: &str, sample: Sample, min_gap_ms: u64) -> Vec<Sample> {
-        let mut histories = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut histories = self.0.lock();
         let is_old = |kept: &Sample| kept.at_ms.saturating_add(RETAIN_MS) <= sample.at_ms;
         if histories.len() >= MAX_POOLS && !histories.contains_key(pool) {
             histories.retain(|_, samples| samples.back().is_some_and(|last| !is_old(last)));

@@ -6,6 +6,7 @@ use std::{
 
 use navarch_host::{Clock, guarded, panic_message};
 use navarch_proto::fleet::PoolSpec;
+use navarch_util::truncated;
 
 use super::{AutoscalerPass, MetricValue, MetricsQuery, MetricsSource, PoolMetricValues};
 use crate::{Needs, Origins, Sample};
@@ -175,7 +176,7 @@ impl<T> ValueSearch<T> {
         match metric {
             MetricValue::NotTold => false,
             MetricValue::Missing(why) => {
-                let why = &why[..why.floor_char_boundary(MAX_REASON_BYTES)];
+                let why = truncated(why, MAX_REASON_BYTES);
                 self.missing.push(format!("{source}: {why}"));
                 false
             }

@@ -1,14 +1,10 @@
-use std::{
-    collections::BTreeMap,
-    pin::pin,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, pin::pin, sync::Arc, time::Duration};
 
 use futures::TryStreamExt as _;
 use http::StatusCode;
 use kube::runtime::watcher::Event;
-use navarch_host::Instant;
+use navarch_host::{Instant, Mutex};
+use navarch_util::doubled;
 use serde::de::DeserializeOwned;
 use tokio::{sync::watch, task::JoinHandle};
 
@@ -143,7 +139,7 @@ impl<T: DeserializeOwned + Send + Sync + 'static> Cache<T> {
 
     /// Starts the task unless it is running, and returns whether it did.
     fn start(&self) -> bool {
-        let mut task = self.task.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut task = self.task.lock();
         let is_stopped = task.as_ref().is_none_or(JoinHandle::is_finished);
         if is_stopped {
             *task = Some(tokio::spawn(Arc::clone(&self.updater).run()));
@@ -154,7 +150,7 @@ impl<T: DeserializeOwned + Send + Sync + 'static> Cache<T> {
 
 impl<T> Drop for Cache<T> {
     fn drop(&mut self) {
-        if let Some(task) = self.task.get_mut().unwrap_or_else(PoisonError::into_inner) {
+        if let Some(task) = self.task.get_mut() {
             task.abort();
         }
     }
@@ -216,7 +212,7 @@ impl<T: DeserializeOwned + Send + Sync + 'static> Updater<T> {
                 self.state.send_modify(|state| state.entries.clear());
             }
             clock.sleep(pause).await;
-            backoff = (backoff * 2).min(LONGEST_PAUSE);
+            backoff = doubled(backoff, 1).min(LONGEST_PAUSE);
             self.set(Status::Loading);
         }
     }

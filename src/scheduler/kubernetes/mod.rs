@@ -87,7 +87,7 @@ mod watch;
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, Mutex, PoisonError,
+        Arc, Mutex,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -163,7 +163,7 @@ impl Kubernetes {
 
     /// Returns the connection. After a failure, it is replaced if the kubeconfig has changed.
     fn connection(&self) -> Result<Arc<Connection>, SchedulerError> {
-        let mut connection = self.connection.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut connection = self.connection.lock();
         if self.has_failed.load(Ordering::Relaxed) {
             let settings = Settings::load(&self.options).map_err(SchedulerError::Refused)?;
             if settings.digest != connection.digest {
@@ -184,7 +184,7 @@ impl Kubernetes {
         node: &str,
         result: Result<(), SchedulerError>,
     ) -> Result<(), SchedulerError> {
-        self.connection.lock().unwrap_or_else(PoisonError::into_inner).reader.record_write(node);
+        self.connection.lock().reader.record_write(node);
         self.record(result)
     }
 }

@@ -8,11 +8,12 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
 };
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use http::StatusCode;
+use navarch_host::Mutex;
 use serde::de::DeserializeOwned;
 
 use super::{
@@ -166,7 +167,7 @@ impl Reader {
     }
 
     fn written(&self) -> MutexGuard<'_, BTreeMap<String, u64>> {
-        self.written.lock().unwrap_or_else(PoisonError::into_inner)
+        self.written.lock()
     }
 }
 

@@ -3,8 +3,10 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Mutex, MutexGuard, PoisonError},
+    sync::MutexGuard,
 };
+
+use navarch_host::Mutex;
 
 use crate::{Snapshot, Work};
 
@@ -47,6 +49,6 @@ impl Returns {
     }
 
     fn lock(&self) -> MutexGuard<'_, Originals> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

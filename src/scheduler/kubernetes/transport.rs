@@ -1,8 +1,4 @@
-use std::{
-    error::Error,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{error::Error, sync::Arc, time::Duration};
 
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use http::{
@@ -14,7 +10,7 @@ use kube::{
     Client, Config,
     client::{Body, ClientBuilder},
 };
-use navarch_host::{Clock, Instant};
+use navarch_host::{Clock, Instant, Mutex};
 use navarch_outbound::{
     ANSWER_LIMIT, Reply,
     kubernetes::{ClientCertificate, Token},
@@ -125,7 +121,7 @@ impl Transport {
 
     /// Returns the client, which is replaced when a credential plugin issues a new certificate.
     fn client(&self, certificate: Option<Arc<ClientCertificate>>) -> Result<Client, String> {
-        let mut cached = self.client.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cached = self.client.lock();
         if let Some((client, presented)) = &*cached
             && presented.as_ref().map(Arc::as_ptr) == certificate.as_ref().map(Arc::as_ptr)
         {
@@ -162,7 +158,7 @@ impl Transport {
     /// Returns the error for a broken connection, and closes the idle connections, which are
     /// probably broken as well.
     pub(super) fn lost(&self, why: &str) -> SchedulerError {
-        *self.client.lock().unwrap_or_else(PoisonError::into_inner) = None;
+        *self.client.lock() = None;
         SchedulerError::Failed(format!(
             "no complete response from the API server {}: {why}; check its load and its log",
             self.config.cluster_url

@@ -1,12 +1,9 @@
 //! Reads the Slurm limits that apply to pending jobs. A failed read only makes the demand estimate
 //! less accurate, and `IdleCheck` corrects the estimate after a launch.
 
-use std::{
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
-use navarch_host::{Clock, Instant};
+use navarch_host::{Clock, Instant, Mutex};
 
 use super::{
     api::Api,
@@ -48,7 +45,7 @@ impl<T> Cache<T> {
         read: Option<impl Future<Output = Result<Vec<T>, SchedulerError>>>,
     ) -> (Arc<[T]>, Option<String>) {
         let Some(read) = read else { return Default::default() };
-        let lock = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let lock = || self.0.lock();
         let is_due = lock().next_read.is_none_or(|at| at <= clock.now());
         if is_due {
             let result = read.await;

@@ -48,7 +48,7 @@ use std::{
 };
 
 use async_trait::async_trait;
-use navarch_host::{Clock, lock};
+use navarch_host::Clock;
 use reqwest::Method;
 use serde_json::json;
 
@@ -107,14 +107,14 @@ impl Slurm {
         let nodes: Vec<Node> = self.api.list("nodes").await?;
         // Missing statistics are no evidence of a restart, which would undo an operator's resume.
         let statistics = self.api.statistics().await;
-        let has_restarted = statistics.is_ok_and(|one| lock(&self.restarts).detect(one));
+        let has_restarted = statistics.is_ok_and(|one| self.restarts.lock().detect(one));
         // The first list may be from before the restart.
         if has_restarted { self.api.list("nodes").await } else { Ok(nodes) }
     }
 
     /// Sets a node down, which ends its jobs.
     async fn set_down(&self, node: &str, reason: &str) -> Result<(), SchedulerError> {
-        lock(&self.finished).record_set_down(node, self.clock.wall_ms());
+        self.finished.lock().record_set_down(node, self.clock.wall_ms());
         self.change(node, "DOWN", reason).await
     }
 
@@ -140,7 +140,7 @@ impl Slurm {
         let names = snapshot.nodes.iter().enumerate();
         let names: HashMap<_, _> = names.map(|(at, node)| (node.name.clone(), at)).collect();
         let running = job::running_tasks(&jobs);
-        let mut waited = lock(&self.waited);
+        let mut waited = self.waited.lock();
         let mut waiting = HashSet::new();
         for job in &jobs {
             match job.placement() {
@@ -184,9 +184,9 @@ impl Scheduler for Slurm {
 
     async fn snapshot(&self) -> Result<Snapshot, SchedulerError> {
         let mut nodes = self.nodes().await?;
-        let lost_drains = lock(&self.restarts).lost_drains(&nodes);
+        let lost_drains = self.restarts.lock().lost_drains(&nodes);
         let now_ms = self.clock.wall_ms();
-        lock(&self.resumptions).correct(&mut nodes, now_ms);
+        self.resumptions.lock().correct(&mut nodes, now_ms);
         let jobs: Vec<Job> = self.api.list("jobs").await?;
         let uses: Vec<_> = nodes.iter().map(|node| (node.is_busy(), node.used_gpus())).collect();
         let nodes =
@@ -196,7 +196,7 @@ impl Scheduler for Slurm {
         for (node, is_lost) in snapshot.nodes.iter_mut().zip(lost_drains) {
             node.was_never_cordoned = is_lost;
         }
-        lock(&self.finished).update(&jobs);
+        self.finished.lock().update(&jobs);
         self.add_jobs(jobs, &limits, &mut snapshot)?;
         // Slurm may not be configured to track GPUs. A node without a GPU count is taken to have no
         // GPUs only if another node or a pending job has a GPU count.
@@ -222,7 +222,7 @@ impl Scheduler for Slurm {
     }
 
     async fn finished_work(&self, after_ms: u64) -> Result<Vec<FinishedWork>, SchedulerError> {
-        Ok(lock(&self.finished).after(after_ms))
+        Ok(self.finished.lock().after(after_ms))
     }
 
     async fn hold(&self, node: &str, reason: &str) -> Result<(), SchedulerError> {

@@ -1,14 +1,11 @@
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex, PoisonError},
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use navarch_fake_cloud::{
     Controls, FakeCloud, FakeCloudOptions, Watcher,
     agents::{AgentOptions, Loads, NodeFault, NodeFaults},
     audit_log::Change,
 };
-use navarch_host::TaskHandle;
+use navarch_host::{Mutex, TaskHandle};
 use navarch_proto::fleet::ProviderSpec;
 use tokio_util::sync::CancellationToken;
 
@@ -110,7 +107,7 @@ impl Clouds {
         let (stop, failure) = (self.stop.clone(), Arc::clone(&self.failure));
         let task = async move {
             if let Err(error) = cloud.run(stop).await {
-                *failure.lock().unwrap_or_else(PoisonError::into_inner) = Some(error.to_string());
+                *failure.lock() = Some(error.to_string());
             }
         };
         self.tasks.push(spawner.spawn("fake cloud", task));
@@ -141,7 +138,7 @@ impl Clouds {
 
     /// Returns an error if a cloud stopped early.
     pub(super) fn check(&self) -> Result<(), SimError> {
-        let failure = self.failure.lock().unwrap_or_else(PoisonError::into_inner);
+        let failure = self.failure.lock();
         failure.clone().map_or(Ok(()), |reason| Err(SimError::CloudEnded(reason)))
     }
 

@@ -4,6 +4,7 @@ use navarch_proto::api::{
     GetFleetStatusRequest, InstanceInfo, InstanceState, ListInstancesRequest, ListNodesRequest,
     NodeInfo, NodeStatus, PoolInfo,
 };
+use navarch_util::{counted, plural};
 
 use super::{
     configuration::{Applied, SIMULATED, is_simulated},
@@ -140,10 +141,7 @@ impl ExistingResources {
 
 /// Formats a pool with its machine count, such as `training (2 machines)`.
 fn with_machines(pool: &PoolInfo) -> String {
-    match pool.occupancy {
-        1 => format!("{} (1 machine)", pool.name),
-        count => format!("{} ({count} machines)", pool.name),
-    }
+    format!("{} ({})", pool.name, counted(pool.occupancy, "machine"))
 }
 
 /// Returns whether a machine may exist for an instance record. A rejected launch request has no
@@ -166,8 +164,8 @@ fn listed(what: &str, names: Vec<String>) -> Option<String> {
     if names.is_empty() {
         return None;
     }
-    let plural = if names.len() == 1 { "" } else { "s" };
-    Some(format!("{what}{plural} {}", some_of(names, SHOWN)))
+    let ending = plural(names.len(), "", "s");
+    Some(format!("{what}{ending} {}", some_of(names, SHOWN)))
 }
 
 #[cfg(test)]

@@ -10,6 +10,7 @@ use std::{
 
 use navarch_fleet::RepairAction;
 use navarch_host::FileLimit;
+use navarch_util::{excerpt, typed};
 use serde::{Deserialize, Deserializer};
 
 use super::training_plan::{FailureKind, Symptom};
@@ -127,26 +128,15 @@ struct FaultType {
     desc: String,
 }
 
-/// Reads a text as it looks: each run of Unicode spaces is one space, and characters without width
-/// are dropped. Spreadsheets and web pages add both.
+/// Reads a text as it looks: spreadsheets and web pages add invisible characters.
 fn visible_text<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Error> {
-    let mut text = String::deserialize(deserializer)?;
-    text.retain(|one| {
-        !matches!(one, '\u{ad}' | '\u{180e}' | '\u{200b}'..='\u{200f}' | '\u{feff}')
-            && !matches!(one, '\u{202a}'..='\u{202e}' | '\u{2060}'..='\u{2069}')
-    });
-    Ok(text.split_whitespace().collect::<Vec<_>>().join(" "))
+    Ok(typed::visible(&String::deserialize(deserializer)?))
 }
 
 /// Compares two texts regardless of letter case and spaces.
 fn is_same(one: &str, other: &str) -> bool {
     let key = |byte: u8| (byte != b' ').then_some(byte.to_ascii_lowercase());
     one.bytes().filter_map(key).eq(other.bytes().filter_map(key))
-}
-
-/// Shortens a text of the trace for a message.
-fn excerpt(text: &str) -> String {
-    text.chars().take(100).collect()
 }
 
 impl Trace {

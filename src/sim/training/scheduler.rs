@@ -3,10 +3,11 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
 };
 
 use async_trait::async_trait;
+use navarch_host::Mutex;
 use navarch_proto::fleet::{FleetSpec, NotifierSpec, SlurmSpec};
 use navarch_scheduler::{Eviction, Scheduler, SchedulerError, SchedulerNode, Snapshot, Work};
 
@@ -59,7 +60,7 @@ impl JobScheduler {
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

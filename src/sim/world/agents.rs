@@ -1,11 +1,11 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
 };
 
 use navarch_fake_cloud::agents::{Loads, NodeFault, health_report};
 use navarch_fleet::{NodeCommand, REPAIR_LABEL, RepairAction};
-use navarch_host::SharedRng;
+use navarch_host::{Mutex, SharedRng};
 use navarch_proto::{
     api::{
         AckCommandRequest, CommandResult, GpuInfo, GpuMetrics, NodeMetadata, NodeMetrics,
@@ -243,7 +243,7 @@ impl Agents {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<String, Agent>> {
-        self.agents.lock().unwrap_or_else(PoisonError::into_inner)
+        self.agents.lock()
     }
 }
 

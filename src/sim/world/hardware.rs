@@ -1,9 +1,10 @@
 use std::{
     collections::{BTreeMap, VecDeque},
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
 };
 
 use navarch_fleet::RepairAction;
+use navarch_host::Mutex;
 
 use crate::scenario::training_plan::TrainingPlan;
 
@@ -58,7 +59,7 @@ impl SharedHardware {
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, Hardware> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -6,6 +6,7 @@ use std::{
 };
 
 use navarch_host::{Clock, run_program};
+use navarch_util::{is_unprintable, shortened};
 use rustix::fs::{Access, access};
 use tokio::process::Command;
 
@@ -13,8 +14,8 @@ use super::BackupError;
 
 /// Timeout for the backup command. The backup interval applies instead if it is shorter.
 const MAX_TIMEOUT: Duration = Duration::from_secs(1_800);
-/// Maximum number of characters of the command's output to include in an error.
-const MAX_OUTPUT_CHARS: usize = 200;
+/// Maximum number of bytes of the command's output to include in an error.
+const MAX_OUTPUT_BYTES: usize = 200;
 
 /// Runs `command` in the root directory, with the path of a finished backup as its last argument.
 /// The command and its child processes are killed on timeout or when the future is dropped.
@@ -42,7 +43,7 @@ pub(super) async fn run_command(
         program: program.clone(),
         what,
     };
-    match run_program(clock, started, limit, 4 * MAX_OUTPUT_CHARS).await {
+    match run_program(clock, started, limit, 4 * MAX_OUTPUT_BYTES).await {
         Ok(Ok(ended)) if ended.status.success() => Ok(()),
         Ok(Ok(ended)) => {
             let bytes = if ended.errors.is_empty() { &ended.output } else { &ended.errors };
@@ -56,13 +57,9 @@ pub(super) async fn run_command(
 /// Returns the start of a command's output as a single line, for use as an error suffix.
 fn output_excerpt(bytes: &[u8]) -> String {
     let text = String::from_utf8_lossy(bytes);
-    let words = text.split(|letter: char| letter.is_whitespace() || letter.is_control());
+    let words = text.split(|letter: char| letter.is_whitespace() || is_unprintable(letter));
     let line = words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ");
-    match line.char_indices().nth(MAX_OUTPUT_CHARS) {
-        _ if line.is_empty() => String::new(),
-        Some((end, _)) => format!(": {}\u{2026}", &line[..end]),
-        None => format!(": {line}"),
-    }
+    if line.is_empty() { line } else { format!(": {}", shortened(&line, MAX_OUTPUT_BYTES)) }
 }
 
 /// Resolves `program` to the path of an executable file, searching `PATH` if the name has no slash.

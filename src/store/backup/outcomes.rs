@@ -1,6 +1,7 @@
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 
 use navarch_fleet::FleetState;
+use navarch_host::Mutex;
 use navarch_proto::fleet::RecordBackup;
 use tokio::sync::Semaphore;
 
@@ -91,6 +92,6 @@ impl Outcomes {
     }
 
     fn lock(&self) -> MutexGuard<'_, OutcomeState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }

@@ -1,5 +1,7 @@
 use std::time::Duration;
 
+use navarch_util::doubled;
+
 /// Initial delay before a failed backup is retried.
 const FIRST_PAUSE: Duration = Duration::from_secs(5);
 const LONGEST_PAUSE: Duration = Duration::from_secs(600);
@@ -14,8 +16,7 @@ pub(super) fn slot_ms(time_ms: u64, every: Duration) -> u64 {
 /// Returns the retry delay after `failures` consecutive failures. The delay doubles each time, up
 /// to 10 minutes or the backup interval.
 pub(super) fn pause_after(failures: u32, every: Duration) -> Duration {
-    let doubled = FIRST_PAUSE.saturating_mul(2_u32.saturating_pow(failures.saturating_sub(1)));
-    doubled.min(LONGEST_PAUSE).min(every)
+    doubled(FIRST_PAUSE, failures.saturating_sub(1)).min(LONGEST_PAUSE).min(every)
 }
 
 #[cfg(test)]

@@ -1,11 +1,8 @@
-use std::{
-    collections::BTreeSet,
-    sync::{Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeSet, time::Duration};
 
 use async_trait::async_trait;
 use navarch_fleet::{EventKind, FleetState};
+use navarch_host::Mutex;
 
 use super::{LeaderSession, Report};
 
@@ -49,7 +46,7 @@ pub trait Controller: Send + 'static {
 /// Returns a static copy of `names`. Each distinct list is allocated once.
 fn intern(names: Vec<&'static str>) -> &'static [&'static str] {
     static LISTS: Mutex<BTreeSet<&'static [&'static str]>> = Mutex::new(BTreeSet::new());
-    let mut lists = LISTS.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut lists = LISTS.lock();
     lists.get(&names[..]).copied().unwrap_or_else(|| {
         let list = &*names.leak();
         lists.insert(list);

@@ -5,13 +5,9 @@
 //! that file and kills itself with SIGKILL. If the file `apply.panics` exists, applying a log entry
 //! that contains its text panics.
 
-use std::{
-    collections::BTreeSet,
-    env, fs,
-    path::PathBuf,
-    sync::{LazyLock, Mutex, PoisonError},
-};
+use std::{collections::BTreeSet, env, fs, path::PathBuf, sync::LazyLock};
 
+use navarch_host::Mutex;
 use rustix::process::{Signal, getpid, kill_process};
 
 static FOLDER: LazyLock<Option<PathBuf>> =
@@ -36,7 +32,7 @@ pub(super) fn pass(name: impl FnOnce() -> String) {
         // Sending SIGKILL to the current process cannot fail and does not return.
         let _ = kill_process(getpid(), Signal::KILL);
     }
-    if SEEN.lock().unwrap_or_else(PoisonError::into_inner).insert(name.clone())
+    if SEEN.lock().insert(name.clone())
         && let Err(error) = fs::write(folder.join(format!("{name}.seen")), "")
     {
         tracing::warn!(%error, point = name, "cannot write the crash point's marker file");

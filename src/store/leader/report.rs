@@ -1,11 +1,7 @@
-use std::{
-    collections::BTreeMap,
-    ops::ControlFlow,
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
-};
+use std::{collections::BTreeMap, ops::ControlFlow, sync::Arc, time::Duration};
 
 use navarch_fleet::LogTime;
+use navarch_host::Mutex;
 use navarch_proto::{api::ControllerReport, fleet::RejectionCode};
 
 use crate::{Committed, ProposeError};
@@ -69,11 +65,11 @@ pub struct Reports(Arc<Mutex<BTreeMap<&'static str, ControllerReport>>>);
 impl Reports {
     /// Returns the reports sorted by controller name. Empty unless this replica is the leader.
     pub fn all(&self) -> Vec<ControllerReport> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).values().cloned().collect()
+        self.0.lock().values().cloned().collect()
     }
 
     pub(super) fn failed(&self) -> Vec<ControllerReport> {
-        let all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = self.0.lock();
         all.values().filter(|report| report.failed > 0).cloned().collect()
     }
 
@@ -93,10 +89,10 @@ impl Reports {
             summary: report.summary.clone(),
             last_error: report.last_error.clone(),
         };
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(name, report);
+        self.0.lock().insert(name, report);
     }
 
     pub(super) fn clear(&self) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).clear();
+        self.0.lock().clear();
     }
 }

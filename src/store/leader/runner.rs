@@ -2,6 +2,7 @@ use std::{panic::AssertUnwindSafe, sync::Arc, time::Duration};
 
 use futures::FutureExt as _;
 use navarch_host::{Spawner, TaskHandle, panic_message};
+use navarch_util::doubled;
 use tokio::sync::Notify;
 
 use super::{Controller, LeaderSession, Report, Reports, event_triggers::EventTriggers};
@@ -100,7 +101,7 @@ async fn passes(
         delay = match clock.timeout_at(due, wake.notified()).await {
             Ok(()) => {
                 clock.sleep_until(due.min(ended + delay)).await;
-                (delay * 2).min(MAX_PASS_DELAY)
+                doubled(delay, 1).min(MAX_PASS_DELAY)
             }
             Err(_) => MIN_PASS_DELAY,
         };

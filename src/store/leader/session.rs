@@ -3,6 +3,7 @@ use std::{sync::Arc, time::Duration};
 use navarch_cluster::Leadership;
 use navarch_host::Spawner;
 use navarch_proto::fleet::{OpenSession, proposal::Kind};
+use navarch_util::doubled;
 use tokio_util::sync::CancellationToken;
 
 use super::{Controller, LeaderSession, Reports, runner::ControllerRunner};
@@ -144,7 +145,7 @@ impl Leader {
         store.set_leadership_state(LeadershipState::Opening);
         let mut prefetched_ms = self.prefetch_wall_clock().await;
         for attempt in 1..=OPEN_ATTEMPTS {
-            match self.try_open(prefetched_ms.take(), OPEN_TIMEOUT * (1 << (attempt - 1))).await {
+            match self.try_open(prefetched_ms.take(), doubled(OPEN_TIMEOUT, attempt - 1)).await {
                 Ok(leader) => return Some(leader),
                 Err(error) => tracing::warn!(attempt, %error, "cannot open a leader session"),
             }

@@ -3,8 +3,9 @@ use std::{
     fs,
     net::{Ipv4Addr, SocketAddr, SocketAddrV4},
     process,
-    sync::{Mutex, PoisonError},
 };
+
+use navarch_host::Mutex;
 
 use super::LinkEndpoint;
 
@@ -17,7 +18,7 @@ impl ConnectionOwners {
     /// Attributes connections opened by process `id` to the endpoint `party`, replacing that
     /// endpoint's previous process.
     pub(super) fn enter(&self, id: u32, party: LinkEndpoint) {
-        let mut endpoints = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut endpoints = self.0.lock();
         endpoints.retain(|_, known| *known != party);
         endpoints.insert(id, party);
     }
@@ -28,7 +29,7 @@ impl ConnectionOwners {
         let (SocketAddr::V4(near), SocketAddr::V4(far)) = (near, far) else { return None };
         let inode = inode_of(&fs::read_to_string("/proc/net/tcp").ok()?, near, far)?;
         let link = format!("socket:[{inode}]");
-        let endpoints = self.0.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let endpoints = self.0.lock().clone();
         let known = endpoints.into_iter().find(|(id, _)| holds(*id, &link)).map(|(_, party)| party);
         let own = || holds(process::id(), &link).then_some(LinkEndpoint::Clients);
         Some(known.or_else(own).unwrap_or(LinkEndpoint::Unregistered))

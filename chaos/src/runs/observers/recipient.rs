@@ -1,9 +1,10 @@
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
 };
 
 use axum::{Json, Router, extract::State, http::StatusCode, routing::post};
+use navarch_host::Mutex;
 use serde::Deserialize;
 use tokio::net::TcpListener;
 
@@ -81,6 +82,6 @@ impl Recipient {
     }
 
     fn lock(&self) -> MutexGuard<'_, CallLog> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

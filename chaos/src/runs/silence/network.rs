@@ -3,14 +3,14 @@ use std::{
     net::SocketAddr,
     pin::Pin,
     sync::{
-        Arc, Mutex, MutexGuard, PoisonError,
+        Arc, MutexGuard,
         atomic::{AtomicU64, Ordering},
     },
     task::{Context, Poll},
 };
 
 use futures::future::BoxFuture;
-use navarch_host::{Network, ServerSocket, Stream, SystemNetwork};
+use navarch_host::{Mutex, Network, ServerSocket, Stream, SystemNetwork};
 use tokio::io::{AsyncRead, ReadBuf, ReadHalf};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 
@@ -39,7 +39,7 @@ impl AgentNetwork {
     }
 
     fn token(&self) -> MutexGuard<'_, CancellationToken> {
-        self.cut.lock().unwrap_or_else(PoisonError::into_inner)
+        self.cut.lock()
     }
 }
 

@@ -1,7 +1,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
     time::Duration,
 };
 
@@ -10,7 +10,7 @@ use navarch_fake_cloud::{
     audit_log::{AuditLogEntry, Effect},
     faults::FaultKind,
 };
-use navarch_host::SharedRng;
+use navarch_host::{Mutex, SharedRng};
 use navarch_provider::{
     Machine, MachineState, ProviderError, Termination,
     fake::{
@@ -299,7 +299,7 @@ impl CloudModel {
     }
 
     fn lock(&self) -> MutexGuard<'_, Inner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.lock()
     }
 }
 

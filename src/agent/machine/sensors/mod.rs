@@ -1,5 +1,7 @@
 //! Fans and power supplies. `hwmon` and `bmc` each produce sensors, which the same rules judge.
 
+use navarch_util::{one_line, truncated};
+
 pub(super) mod bmc;
 mod hwmon;
 mod sdr;
@@ -155,5 +157,5 @@ impl Sensor {
 
 /// Shortens a text from firmware or from a program, and replaces its control characters.
 fn printable(text: &str) -> String {
-    text[..text.floor_char_boundary(MAX_TEXT_BYTES)].replace(navarch_outbound::is_unprintable, " ")
+    one_line(truncated(text, MAX_TEXT_BYTES))
 }

@@ -144,7 +144,7 @@ async fn hwmon_alarms_count_only_for_connected_fans_and_for_power_supplies() {
 fn assert_printable(readout: &Readout) {
     assert!(readout.gap.is_some() || !readout.sensors.is_empty());
     for (_, message) in readout.sensors.iter().filter_map(|one| one.verdict(true)) {
-        assert!(message.len() < 400 && !message.contains(navarch_outbound::is_unprintable));
+        assert!(message.len() < 400 && !message.contains(navarch_util::is_unprintable));
     }
 }
 

@@ -1,6 +1,8 @@
 //! Builds a replica's part of a support bundle. The replica removes the secrets itself, because only
 //! it knows all of them.
 
+use navarch_util::truncated;
+
 mod redactor;
 #[cfg(test)]
 mod redactor_test;
@@ -145,7 +147,7 @@ fn redactor<'a>(
         let texts =
             parameters.map(|(_, value)| value.as_str()).chain([&*command.output, &*command.error]);
         // Only the start of a command's output is quoted in messages.
-        texts.for_each(|text| redactor.learn_text(&text[..text.floor_char_boundary(2_048)]));
+        texts.for_each(|text| redactor.learn_text(truncated(text, 2_048)));
     }
     redactor
 }

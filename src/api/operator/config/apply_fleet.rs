@@ -11,6 +11,7 @@ use navarch_proto::{
 };
 use navarch_provider::launch::EXAMPLE_INSTANCE;
 use navarch_store::View;
+use navarch_util::plural;
 use tonic::{Code, Status};
 
 use super::{
@@ -256,7 +257,7 @@ fn left(fleet: &FleetState, block: &str, name: &str, force: bool) -> String {
         "pools" => (fleet.pool_counts(name).occupancy(), "draining"),
         _ => (fleet.machines_at(name), "after terminating"),
     };
-    let noun = if machines == 1 { "machine" } else { "machines" };
+    let noun = plural(machines, "machine", "machines");
     match (machines, force) {
         (0, _) => String::new(),
         (_, true) => format!(", {verb} {machines} {noun}"),

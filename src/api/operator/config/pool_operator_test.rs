@@ -10,8 +10,8 @@ use navarch_proto::{
 };
 use navarch_store::{Author, testing::propose};
 use prost_reflect::{
-    DescriptorPool, DynamicMessage, FieldDescriptor, Kind as FieldKind, MapKey, ReflectMessage as _,
-    Value,
+    DescriptorPool, DynamicMessage, FieldDescriptor, Kind as FieldKind, MapKey,
+    ReflectMessage as _, Value,
 };
 
 use super::*;
@@ -95,13 +95,18 @@ async fn outside_after(present: &FleetSpec, wanted: &FleetSpec) -> Option<Vec<St
     let (spawner, rng) = (SystemSpawner::current(), SharedRng::seeded(1));
     let api = LocalApi::new(store.clone(), Arc::default(), spawner, rng);
     for (id, pool) in NODES {
-        let labels = [("pool".to_owned(), pool.to_owned())].into_iter().filter(|_| !pool.is_empty());
+        let labels =
+            [("pool".to_owned(), pool.to_owned())].into_iter().filter(|_| !pool.is_empty());
         let metadata = Some(NodeMetadata { labels: labels.collect(), ..Default::default() });
         let node = RegisterNodeRequest { node_id: id.to_owned(), metadata, ..Default::default() };
         api.register_node(node).await.unwrap();
-        let fault = HealthEvent { event_type: HealthEventType::EccDbe.into(), ..Default::default() };
-        let report =
-            ReportHealthRequest { node_id: id.to_owned(), events: vec![fault], ..Default::default() };
+        let fault =
+            HealthEvent { event_type: HealthEventType::EccDbe.into(), ..Default::default() };
+        let report = ReportHealthRequest {
+            node_id: id.to_owned(),
+            events: vec![fault],
+            ..Default::default()
+        };
         api.report_health(report).await.unwrap();
     }
     let apply = ApplyFleetSpec { spec: Some(wanted.clone()), ..Default::default() };

@@ -2,6 +2,7 @@ use navarch_fleet::{BreakerKey, FleetState, Liveness, LogTime, Node, SchedulingS
 use navarch_proto::api::{
     DecidingEvent, ExplainResponse, Finding, HealthEventType, HealthStatus, NodeStatus,
 };
+use navarch_util::counted;
 use tonic::Status;
 
 use super::{
@@ -226,11 +227,8 @@ fn history(fleet: &FleetState, node: &Node, now: LogTime) -> Option<Finding> {
     let history = fleet.history(node.id.as_str())?;
     let last = history.events().last()?;
     let count = history.events().len();
-    let events = if count == 1 { "event" } else { "events" };
-    Some(finding(
-        "history",
-        format!("{count} health {events} retained, the most recent {}", when(last.at, now)),
-    ))
+    let events = counted(count, "health event");
+    Some(finding("history", format!("{events} retained, the most recent {}", when(last.at, now))))
 }
 
 fn liveness(fleet: &FleetState, node: &Node, is_overdue: bool, now: LogTime) -> String {

@@ -6,6 +6,7 @@ use navarch_proto::{
 use navarch_provider::drift::Drift;
 use navarch_scaling::{Autoscalers, from_inputs, with_demand};
 use navarch_store::liveness::Liveness;
+use navarch_util::plural;
 use tonic::Status;
 
 use super::{
@@ -166,7 +167,7 @@ fn removal(fleet: &FleetState, pool: &Pool, counts: PoolCounts) -> String {
     } else {
         "the machines must be drained and terminated first"
     };
-    let machines = if left == 1 { "machine is" } else { "machines are" };
+    let machines = plural(left, "machine is", "machines are");
     format!("the pool is being removed, {left} {machines} left: {waits}")
 }
 
@@ -247,7 +248,7 @@ fn size(spec: &PoolSpec, pool: &Pool, counts: PoolCounts) -> Vec<Finding> {
     }
     let mut findings = vec![finding("size", text)];
     let occupancy = counts.occupancy();
-    let machines_count = if occupancy == 1 { "machine counts" } else { "machines count" };
+    let machines_count = plural(occupancy, "machine counts", "machines count");
     let more = if occupancy >= spec.max_nodes { ", the pool's maximum" } else { "" };
     let text = format!(
         "{occupancy} {machines_count} toward max_nodes{more} (including {} terminating, and {} \
@@ -286,7 +287,7 @@ fn drift(fleet: &FleetState, spec: &PoolSpec) -> Option<Finding> {
         "{} of the pool's instances {} from the current configuration; for example, {} ({}) \
          differs in its {}{remedy}",
         drifted.len(),
-        if drifted.len() == 1 { "differs" } else { "differ" },
+        plural(drifted.len(), "differs", "differ"),
         first.id,
         first.launch_place(),
         drift.difference(first)?,

@@ -9,12 +9,13 @@ use std::{
 
 use axum::{Router, extract::Query, routing::get};
 use navarch_proto::api::{BeginSignInRequest, SignInRequest};
+use navarch_util::one_line;
 use tokio::{net::TcpListener, process::Command, sync::mpsc};
 
 use crate::{
     failure::{Failure, FailureKind},
     invocation::Invocation,
-    output::{message, one_line_of},
+    output::message,
 };
 
 const WAIT: Duration = Duration::from_mins(10);
@@ -39,7 +40,7 @@ pub(super) async fn authorize(
         redirect_uri: request.redirect_uri.clone(),
         code_challenge: state.clone(),
     };
-    let url = one_line_of(&super::begin(begin, invocation).await?.url);
+    let url = one_line(&super::begin(begin, invocation).await?.url);
     let (sender, mut responses) = mpsc::channel(1);
     let callback = async move |Query(query): Query<HashMap<String, String>>| {
         if query.get("state") != Some(&state) {
@@ -73,7 +74,7 @@ pub(super) async fn authorize(
             .map_or("no reason was given", String::as_str);
         Failure::new(
             FailureKind::NotAllowed,
-            format!("the identity provider refused: {}", one_line_of(why)),
+            format!("the identity provider refused: {}", one_line(why)),
         )
     })?;
     Ok(())

@@ -17,6 +17,7 @@ use navarch_host::FileLimit;
 use navarch_proto::api::{
     BeginSignInRequest, BeginSignInResponse, SignInRequest, SignInResponse, WhoAmIResponse,
 };
+use navarch_util::one_line;
 use serde_json::json;
 use tonic::Code;
 
@@ -24,7 +25,7 @@ use super::token::{Secret, print_identity};
 use crate::{
     failure::{Failure, FailureKind},
     invocation::Invocation,
-    output::{message, one_line_of},
+    output::message,
 };
 
 /// `navarch login`
@@ -108,7 +109,7 @@ async fn call<R: Rpc>(
         Ok(answer) => Ok(answer.message),
         Err(error) => Err(Failure::new(
             FailureKind::from(error.failure()),
-            one_line_of(&format!("cannot sign in: {error}")),
+            one_line(&format!("cannot sign in: {error}")),
         )),
     }
 }
@@ -133,7 +134,7 @@ async fn device_sign_in(
     let code_challenge = navarch_identity::challenge(&code_verifier);
     let start = BeginSignInRequest { issuer, code_challenge, ..Default::default() };
     let grant = begin(start, invocation).await?;
-    message(&one_line_of(&format!("Open {} and enter the code {}", grant.url, grant.user_code)));
+    message(&one_line(&format!("Open {} and enter the code {}", grant.url, grant.user_code)));
     let request = SignInRequest { device_code: grant.device_code, code_verifier, ..request };
     let deadline = invocation.clock.now() + Duration::from_secs(grant.expires_in_seconds.into());
     let mut interval = Duration::from_secs(grant.interval_seconds.into());

@@ -4,6 +4,7 @@ use navarch_fleet::Instance;
 use navarch_host::Instant;
 use navarch_proto::fleet::Bootstrap;
 use navarch_provider::{Machine, MachineState, ProviderError};
+use navarch_util::doubled;
 
 use super::set_ups::still_booting;
 use crate::ssh::{
@@ -251,7 +252,7 @@ impl SetUp {
         if self.failures >= ATTEMPTS {
             return Outcome::Failed(self.describe(&format!("{how}, {ATTEMPTS} times"), output));
         }
-        self.not_before = now + FIRST_PAUSE * 2_u32.pow(self.failures - 1);
+        self.not_before = now + doubled(FIRST_PAUSE, self.failures - 1);
         Outcome::Retry(self.describe(how, output))
     }
 

@@ -1,9 +1,10 @@
 use std::{
     collections::BTreeMap,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Arc, MutexGuard},
 };
 
 use navarch_fleet::{Instance, InstanceId};
+use navarch_host::Mutex;
 
 /// The setup progress of each machine, shared between the bootstrapper and the controller that
 /// enforces registration timeouts. Discarded when the leader session closes.
@@ -46,7 +47,7 @@ impl SetUps {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<InstanceId, Progress>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

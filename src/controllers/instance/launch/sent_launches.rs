@@ -1,9 +1,10 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
 };
 
 use navarch_fleet::{FleetState, Instance, InstanceId};
+use navarch_host::Mutex;
 
 /// Tracks which launch requests this leader has sent or withdrawn, and guarantees that no request
 /// is both. Discarded when the leader session closes.
@@ -31,7 +32,7 @@ impl SentLaunches {
     /// Records that no attempt so far launched a machine, so that the launch request can be
     /// withdrawn again.
     pub(crate) fn unsend(&self, id: &InstanceId) {
-        let mut statuses = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut statuses = self.0.lock();
         if statuses.get(id) == Some(&LaunchStatus::Sent) {
             statuses.remove(id);
         }
@@ -39,25 +40,25 @@ impl SentLaunches {
 
     /// Returns whether it is certain that no provider has accepted the launch request.
     pub(crate) fn is_unsent(&self, fleet: &FleetState, request: &Instance) -> bool {
-        let statuses = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let statuses = self.0.lock();
         request.created_at > fleet.session().opened_at
             && statuses.get(&request.id) != Some(&LaunchStatus::Sent)
     }
 
     /// Returns the withdrawn launch requests, some of which may still be pending in the log.
     pub(crate) fn withdrawn(&self) -> BTreeSet<InstanceId> {
-        let statuses = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let statuses = self.0.lock();
         let withdrawn = statuses.iter().filter(|(_, status)| **status == LaunchStatus::Withdrawn);
         withdrawn.map(|(id, _)| id.clone()).collect()
     }
 
     fn decide(&self, id: &InstanceId, status: LaunchStatus) -> bool {
-        let mut statuses = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut statuses = self.0.lock();
         *statuses.entry(id.clone()).or_insert(status) == status
     }
 
     /// Drops every launch request for which `is_open` returns false.
     pub(crate) fn retain(&self, is_open: impl Fn(&InstanceId) -> bool) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).retain(|id, _| is_open(id));
+        self.0.lock().retain(|id, _| is_open(id));
     }
 }

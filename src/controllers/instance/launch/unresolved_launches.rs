@@ -1,9 +1,10 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, PoisonError},
+    sync::Arc,
 };
 
 use navarch_fleet::{FleetState, Instance, InstanceId, LogTime};
+use navarch_host::Mutex;
 
 /// Launch requests that may or may not have launched a machine. Shared by the provisioner, which
 /// sends them, and the orphans controller, which looks for their machines at the provider.
@@ -86,6 +87,6 @@ impl UnresolvedLaunches {
     }
 
     fn lock(&self) -> std::sync::MutexGuard<'_, LaunchSets> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

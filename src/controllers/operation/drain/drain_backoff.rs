@@ -2,6 +2,7 @@ use std::collections::BTreeMap;
 
 use navarch_fleet::{EventKind, FleetState};
 use navarch_proto::fleet::proposal::Kind;
+use navarch_util::doubled_ms;
 
 use crate::notify::event_mapping::{node_of, time_ms};
 
@@ -58,7 +59,7 @@ impl DrainBackoff {
     fn refuse(&mut self, node_id: &str, at_ms: u64) {
         let refusal = self.refused.entry(node_id.to_owned());
         let refusal = refusal.or_insert(Refusal { times: 0, until_ms: 0 });
-        let pause_ms = FIRST_PAUSE_MS.saturating_mul(2_u64.saturating_pow(refusal.times));
+        let pause_ms = doubled_ms(FIRST_PAUSE_MS, refusal.times);
         refusal.times = refusal.times.saturating_add(1);
         refusal.until_ms = at_ms.saturating_add(pause_ms.min(LONGEST_PAUSE_MS));
     }

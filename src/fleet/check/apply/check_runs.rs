@@ -7,6 +7,7 @@ use navarch_proto::{
     fleet::Witness,
     timestamp::to_unix_ms,
 };
+use navarch_util::truncated;
 
 use super::wrong_runs;
 use crate::{
@@ -23,7 +24,6 @@ use crate::{
         need::Need,
     },
     state::FleetState,
-    text::cut,
 };
 
 /// The time for a command to reach its agent and for the result to return.
@@ -158,7 +158,7 @@ pub(super) fn record(
     }
     run.set_state(result.state());
     run.measurement = result.measurement;
-    cut(&result.message, MAX_RUN_MESSAGE_BYTES).clone_into(&mut run.message);
+    truncated(&result.message, MAX_RUN_MESSAGE_BYTES).clone_into(&mut run.message);
     if !was_open {
         return;
     }

@@ -6,6 +6,7 @@ use navarch_proto::{
     api::{ActiveCheck, CheckVerdict, Sweep, SweepNode, SweepState, SweepTrigger},
     fleet::{Accepted, AdvanceSweep, LastCheck, StartSweep},
 };
+use navarch_util::truncated;
 
 use super::{check_runs, wrong_runs};
 use crate::{
@@ -19,7 +20,6 @@ use crate::{
     outcome::Refusal,
     proposal::shared,
     state::FleetState,
-    text::cut,
     time::LogTime,
 };
 
@@ -165,7 +165,7 @@ fn judge(state: &mut FleetState, context: &mut Context<'_>, sweep: &mut Sweep, v
     let Ok(index) = sweep.nodes.binary_search_by(|one| one.node_id.cmp(&verdict.node_id)) else {
         return;
     };
-    let reason = cut(&verdict.reason, MAX_RUN_MESSAGE_BYTES).to_owned();
+    let reason = truncated(&verdict.reason, MAX_RUN_MESSAGE_BYTES).to_owned();
     let member = SweepNode { reason, verdict: verdict.verdict().into(), ..verdict };
     let (id, now) = (member.node_id.as_str(), context.now);
     let has_run = member.verdict() != CheckVerdict::Unknown
@@ -208,7 +208,7 @@ fn finish(
     end: SweepState,
     message: &str,
 ) {
-    let message = cut(message, MAX_REASON_BYTES);
+    let message = truncated(message, MAX_REASON_BYTES);
     check_runs::abandon_all(state, context, sweep, message);
     if end == SweepState::Stopped {
         wrong_runs::forget(state, &sweep.pool, context.now, |_, run| run.sweep_id == sweep.id);

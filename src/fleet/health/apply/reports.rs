@@ -6,6 +6,7 @@ use navarch_proto::{
     api::{DecidingEvent, HealthStatus},
     fleet::{Observation, RecordVerdict},
 };
+use navarch_util::truncated;
 
 use crate::{
     compat::{self, feature::Feature},
@@ -24,7 +25,7 @@ use crate::{
         repair_action::RepairAction,
     },
     state::FleetState,
-    text::{cut, stored},
+    text::stored,
     time::LogTime,
 };
 
@@ -52,11 +53,11 @@ pub(crate) fn record(
         drop_repaired_by_others(state, node);
     }
     if let Some(facts) = &proposal.machine_facts {
-        let facts = state.texts.share(cut(facts, machine_facts::MAX_BYTES));
+        let facts = state.texts.share(truncated(facts, machine_facts::MAX_BYTES));
         state.nodes.update(id, |record| record.machine_facts = facts);
     }
     if let Some(text) = &proposal.coverage {
-        let text = state.texts.share(cut(text, coverage::MAX_BYTES));
+        let text = state.texts.share(truncated(text, coverage::MAX_BYTES));
         state.nodes.update(id, |record| record.coverage = text);
     }
     edit(state, id, |lifecycle| {

@@ -1,6 +1,7 @@
 //! Copies the facts about a node into its incident, which outlives the node's record.
 
 use navarch_proto::api::{GpuInfo, Incident, IncidentFault};
+use navarch_util::truncated;
 
 use super::evidence;
 use crate::{
@@ -15,7 +16,6 @@ use crate::{
     node::{model::Node, scheduling_state::SchedulingState},
     operation::{model::Step, repairs::gpu_of},
     state::FleetState,
-    text::cut,
     time::LogTime,
 };
 
@@ -108,7 +108,7 @@ fn add_faults(state: &FleetState, incident: &mut Incident, node: &Node) {
         let key = gpu_of(node, condition.event.as_deref());
         let fault = IncidentFault {
             name: fault_name(condition),
-            message: cut(&condition.message, MAX_EVENT_MESSAGE_BYTES).to_owned(),
+            message: truncated(&condition.message, MAX_EVENT_MESSAGE_BYTES).to_owned(),
             at: Some(condition.first_seen.to_timestamp()),
             xid: xid(condition),
             gpu: faulty_gpu(node, condition, &key),

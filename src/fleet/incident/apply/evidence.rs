@@ -6,6 +6,7 @@ use navarch_proto::{
     api::{Evidence, Incident, ReportEvidenceRequest},
     fleet::Accepted,
 };
+use navarch_util::truncated;
 
 use crate::{
     health::condition::ConditionSource,
@@ -18,7 +19,6 @@ use crate::{
     operation::model::Operation,
     outcome::Refusal,
     state::FleetState,
-    text::cut,
 };
 
 const DEFAULT_TIMEOUT_MS: u64 = 120_000;
@@ -62,7 +62,7 @@ pub(crate) fn record(
     let incident = state.incidents.get(id).filter(|one| *one.node_id == *report.node_id);
     let known = incident.and_then(|one| one.decode().incident.evidence);
     let Some(known) = known.filter(|one| ms(one.requested_at) == request.requested_ms) else {
-        let node = cut(&report.node_id, MAX_ID_BYTES);
+        let node = truncated(&report.node_id, MAX_ID_BYTES);
         return Err(Refusal::not_found(format!(
             "no evidence of {id} was requested from node {node}"
         )));
@@ -79,9 +79,9 @@ pub(crate) fn record(
     // The first summary stays, because an agent that repeats it may be reading another boot's log.
     let summary = if known.summary.is_empty() { &new.summary } else { &known.summary };
     let evidence = Evidence {
-        summary: cut(summary, MAX_SUMMARY_BYTES).to_owned(),
-        location: cut(&new.location, MAX_REASON_BYTES).to_owned(),
-        error: cut(&new.error, MAX_REASON_BYTES).to_owned(),
+        summary: truncated(summary, MAX_SUMMARY_BYTES).to_owned(),
+        location: truncated(&new.location, MAX_REASON_BYTES).to_owned(),
+        error: truncated(&new.error, MAX_REASON_BYTES).to_owned(),
         requested_at: known.requested_at,
         deadline: known.deadline,
         ..new

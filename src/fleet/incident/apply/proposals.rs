@@ -4,6 +4,7 @@ use navarch_proto::{
     api::IncidentNote,
     fleet::{Accepted, AnnotateIncident, RecordSilence, SilentNode},
 };
+use navarch_util::truncated;
 
 use crate::{
     compat::feature::Feature,
@@ -15,7 +16,6 @@ use crate::{
     },
     outcome::Refusal,
     state::FleetState,
-    text::cut,
 };
 
 pub(crate) fn annotate(
@@ -49,7 +49,7 @@ pub(crate) fn annotate(
         .reason(&text);
     context.emit(event.change("ticket", &known.ticket, &ticket));
     let (at, actor) =
-        (Some(context.now.to_timestamp()), cut(context.actor, MAX_ID_BYTES).to_owned());
+        (Some(context.now.to_timestamp()), truncated(context.actor, MAX_ID_BYTES).to_owned());
     state.incidents.edit(id, |incident| {
         incident.ticket = ticket;
         if !text.is_empty() {
@@ -66,7 +66,7 @@ pub(crate) fn record_silence(proposal: &RecordSilence, state: &mut FleetState) -
             let silence = SilentNode {
                 node_id: one.node_id.clone(),
                 since_ms: one.since_ms.min(state.log_time.as_ms()),
-                confirmation: cut(&one.confirmation, MAX_EVENT_MESSAGE_BYTES).to_owned(),
+                confirmation: truncated(&one.confirmation, MAX_EVENT_MESSAGE_BYTES).to_owned(),
             };
             state.incidents.silences.insert(one.node_id.clone(), silence);
             state.nodes.touch(&one.node_id);

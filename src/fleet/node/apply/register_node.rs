@@ -4,6 +4,7 @@ use navarch_proto::{
     api::{GpuInfo, NodeMetadata, RegisterNodeRequest},
     fleet::{Accepted, NodeInventory, RegisterNode},
 };
+use navarch_util::truncated;
 
 use crate::{
     access::apply::join_token,
@@ -30,7 +31,6 @@ use crate::{
     outcome::Refusal,
     proposal::shared,
     state::FleetState,
-    text::cut,
     time::LogTime,
     topology::{
         self,
@@ -407,7 +407,7 @@ fn check_metadata(metadata: &NodeMetadata) -> Result<(), Refusal> {
     if let Some((key, value)) = metadata.labels.iter().find(too_long) {
         return Err(Refusal::invalid(format!(
             "label {:?} takes {} bytes with its value; the limit is {MAX_LABEL_BYTES}",
-            cut(key, 64),
+            truncated(key, 64),
             key.len() + value.len()
         )));
     }

@@ -1,6 +1,7 @@
 use std::sync::Arc;
 
 use navarch_proto::fleet::{Accepted, LastDecision, SetPoolTarget};
+use navarch_util::truncated;
 
 use crate::{
     event::{Context, Event, EventKind, Subject},
@@ -9,7 +10,7 @@ use crate::{
     pool::{cooldown::Cooldown, model::Pool},
     proposal::shared,
     state::FleetState,
-    text::{cut, stored},
+    text::stored,
     time::{LogTime, ms_or_zero},
 };
 
@@ -65,8 +66,8 @@ fn decision(proposal: &SetPoolTarget, pool: &Pool, now: LogTime) -> Option<Arc<L
     }
     let decision = LastDecision {
         at_ms: now.as_ms(),
-        cause: cut(&proposal.cause, MAX_REASON_BYTES).to_owned(),
-        reason: cut(&proposal.reason, MAX_REASON_BYTES).to_owned(),
+        cause: truncated(&proposal.cause, MAX_REASON_BYTES).to_owned(),
+        reason: truncated(&proposal.reason, MAX_REASON_BYTES).to_owned(),
         target: proposal.target,
         inputs: proposal.inputs.clone(),
     };

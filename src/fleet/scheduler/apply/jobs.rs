@@ -4,6 +4,7 @@ use navarch_proto::{
     api::{JobOutcome, JobRecord},
     fleet::{Accepted, RecordJobs, RegisterNode, Witness},
 };
+use navarch_util::truncated;
 
 use crate::{
     compat::feature::Feature,
@@ -15,7 +16,6 @@ use crate::{
     proposal::shared,
     scheduler::occupancy::jobs::describe_outcome,
     state::FleetState,
-    text::cut,
 };
 
 pub(crate) fn apply(
@@ -61,9 +61,9 @@ fn record(
         JobOutcome::Ended => EventKind::JobEnded,
     };
     let incident = state.open_incident_id(node.id.as_str());
-    let short = |text: &str| cut(text, MAX_ID_BYTES).to_owned();
+    let short = |text: &str| truncated(text, MAX_ID_BYTES).to_owned();
     let job = JobRecord {
-        id: cut(&job.id, MAX_REASON_BYTES).to_owned(),
+        id: truncated(&job.id, MAX_REASON_BYTES).to_owned(),
         attempt: short(&job.attempt),
         user: short(&job.user),
         name: short(&job.name),
@@ -73,7 +73,7 @@ fn record(
         operation_id: node.operation().map(|one| one.id.to_string()).unwrap_or_default(),
         incident_id: incident.map(|id| id.to_string()).unwrap_or_default(),
         outcome: job.outcome,
-        reason: cut(&job.reason, MAX_REASON_BYTES).to_owned(),
+        reason: truncated(&job.reason, MAX_REASON_BYTES).to_owned(),
         at: Some(context.now.to_timestamp()),
     };
     if state.supports(Feature::JobRecords) && (is_news || !state.has_job_record(&job)) {

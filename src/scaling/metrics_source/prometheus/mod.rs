@@ -11,17 +11,13 @@ mod cached_query;
 mod response;
 mod server;
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use futures::future::join_all;
 use navarch_config::SecretRules;
 use navarch_fleet::{FleetState, limits::MAX_POOLS};
-use navarch_host::{Clock, Environment, Spawner, lock};
+use navarch_host::{Clock, Environment, Mutex, Spawner};
 use navarch_proto::fleet::PrometheusSpec;
 
 use self::{
@@ -86,7 +82,7 @@ impl Prometheus {
     }
 
     fn server(&self, spec: &PrometheusSpec) -> Result<Arc<Server>, String> {
-        let mut servers = lock(&self.servers);
+        let mut servers = self.servers.lock();
         let key =
             [&spec.url, &spec.token_env, &spec.password_env, &spec.username].map(Clone::clone);
         if servers.len() >= MAX_SERVERS && !servers.contains_key(&key) {
@@ -107,7 +103,7 @@ impl Prometheus {
         metric: Metric,
     ) -> CachedQuery {
         let MetricsQuery { fleet, pool, now_ms, .. } = request;
-        let mut queries = lock(&self.queries);
+        let mut queries = self.queries.lock();
         if queries.len() >= 3 * MAX_POOLS {
             queries.retain(|(pool, _), _| fleet.pool_spec(pool).is_some());
         }

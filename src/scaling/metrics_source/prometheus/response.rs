@@ -1,5 +1,6 @@
 //! Extracts a single number from the response to an instant query.
 
+use navarch_util::{one_line, truncated};
 use serde::{Deserialize, de::IgnoredAny};
 
 /// The maximum number of characters to quote from a server's message.
@@ -93,10 +94,7 @@ fn number(point: &Point) -> Result<f64, String> {
 
 /// Truncates a server's message and replaces unprintable characters.
 fn quote(text: &str) -> String {
-    let clean = text
-        .chars()
-        .map(|letter| if navarch_outbound::is_unprintable(letter) { ' ' } else { letter });
-    clean.take(MAX_QUOTE).collect()
+    one_line(truncated(text, MAX_QUOTE))
 }
 
 /// Converts a query result to a job count. Fractions, such as those from rates and averages, are

@@ -9,9 +9,10 @@ mod owner;
 mod reports;
 mod workloads;
 
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, MutexGuard};
 
 use navarch_fleet::{FleetState, RolloutId};
+use navarch_host::Mutex;
 pub(crate) use navarch_host::lock;
 use navarch_proto::api::NodeStatus;
 
@@ -152,7 +153,7 @@ impl SharedWorld {
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, World> {
-        lock(&self.0)
+        self.0.lock()
     }
 }
 
