@@ -55,6 +55,7 @@ pub use unvectored::Unvectored;
 pub use self::{
     client_kind::ClientKind, environment::TOKEN_VARIABLES, file_limit::FileLimit, hex::hex,
     lock::Mutex, open_files::raise_open_files, plain_text::plain_text,
+    program::run_observed_program,
 };
 
 #[allow(deprecated, reason = "re-exports of deprecated aliases")]

@@ -42,15 +42,43 @@ pub async fn run_program(
 /// See [`run_program`].
 pub async fn run_program_with_input(
     clock: &Clock,
-    mut command: Command,
+    command: Command,
     input: &[u8],
     limit: Duration,
     max_output: usize,
 ) -> io::Result<Result<ProgramEnd, Elapsed>> {
+    run(clock, command, input, limit, max_output, &mut |_| {}).await
+}
+
+/// Like `run_program`, but also passes all of standard output to `observe`, piece by piece.
+///
+/// # Errors
+///
+/// See [`run_program`].
+pub async fn run_observed_program(
+    clock: &Clock,
+    command: Command,
+    limit: Duration,
+    max_output: usize,
+    observe: Observer<'_>,
+) -> io::Result<Result<ProgramEnd, Elapsed>> {
+    run(clock, command, &[], limit, max_output, observe).await
+}
+
+type Observer<'a> = &'a mut (dyn FnMut(&[u8]) + Send);
+
+async fn run(
+    clock: &Clock,
+    mut command: Command,
+    input: &[u8],
+    limit: Duration,
+    max_output: usize,
+    observe: Observer<'_>,
+) -> io::Result<Result<ProgramEnd, Elapsed>> {
     let child = command.process_group(0).kill_on_drop(true).spawn()?;
     let _group = Group::of(&child);
     clock
-        .timeout(limit, follow(child, input, max_output))
+        .timeout(limit, follow(child, input, max_output, observe))
         .await
         .map_or_else(|elapsed| Ok(Err(elapsed)), |ended| ended.map(Ok))
 }
@@ -90,7 +118,12 @@ impl Drop for Group {
     }
 }
 
-async fn follow(mut child: Child, input: &[u8], max_output: usize) -> io::Result<ProgramEnd> {
+async fn follow(
+    mut child: Child,
+    input: &[u8],
+    max_output: usize,
+    observe: Observer<'_>,
+) -> io::Result<ProgramEnd> {
     let (output, errors) = (child.stdout.take(), child.stderr.take());
     let stdin = child.stdin.take();
     let feed = async move {
@@ -100,13 +133,19 @@ async fn follow(mut child: Child, input: &[u8], max_output: usize) -> io::Result
             let _ = stdin.write_all(input).await;
         }
     };
-    let (output, errors, (), status) =
-        tokio::join!(drain(output, max_output), drain(errors, max_output), feed, child.wait());
+    let mut ignore = |_: &[u8]| {};
+    let (output, errors) =
+        (drain(output, max_output, observe), drain(errors, max_output, &mut ignore));
+    let (output, errors, (), status) = tokio::join!(output, errors, feed, child.wait());
     Ok(ProgramEnd { status: status?, output: output?, errors: errors? })
 }
 
 /// Reads a stream to its end and returns at most `max_output` bytes.
-async fn drain(stream: Option<impl AsyncRead + Unpin>, max_output: usize) -> io::Result<Vec<u8>> {
+async fn drain(
+    stream: Option<impl AsyncRead + Unpin>,
+    max_output: usize,
+    observe: Observer<'_>,
+) -> io::Result<Vec<u8>> {
     let mut kept = Vec::new();
     let Some(mut stream) = stream else { return Ok(kept) };
     let mut buffer = [0; 4_096];
@@ -115,6 +154,7 @@ async fn drain(stream: Option<impl AsyncRead + Unpin>, max_output: usize) -> io:
         if count == 0 {
             return Ok(kept);
         }
+        observe(&buffer[..count]);
         let room = max_output - kept.len();
         kept.extend_from_slice(&buffer[..count.min(room)]);
     }

@@ -2,8 +2,8 @@
 
 use std::{path::Path, process::Stdio, time::Duration};
 
-use navarch_host::{Clock, TOKEN_VARIABLES, run_program};
-use navarch_util::{one_line, truncated};
+use navarch_host::{Clock, TOKEN_VARIABLES, run_observed_program};
+use navarch_util::one_line;
 use reqwest::Url;
 use tokio::process::Command;
 
@@ -13,7 +13,10 @@ use crate::Diagnostic;
 const TIMEOUT: Duration = Duration::from_secs(600);
 const RETRIES: u32 = 2;
 const RETRY_DELAY: Duration = Duration::from_secs(2);
-const MAX_OUTPUT: usize = 1 << 20;
+/// How much of the error output is logged.
+const MAX_ERROR_BYTES: usize = 1_000;
+/// How much of a word is searched for a URL. Only a signature makes one longer, and that is dropped.
+const MAX_WORD_BYTES: usize = 16 << 10;
 
 /// Uploads `archive`, and returns the URL that the command printed. The error completes "the upload
 /// command", and omits its output, which may contain credentials.
@@ -24,14 +27,17 @@ pub(super) async fn run(
 ) -> Result<Option<String>, String> {
     let mut retries = 0..RETRIES;
     loop {
-        let ended = run_program(clock, command(program, archive), TIMEOUT, MAX_OUTPUT).await;
+        let (command, mut last) = (command(program, archive), LastUrl::default());
+        let mut observe = |output: &[u8]| last.read(output);
+        let ended =
+            run_observed_program(clock, command, TIMEOUT, MAX_ERROR_BYTES, &mut observe).await;
         let ended = ended
             .map_err(|error| format!("could not run: {}: {error}", program.program.display()))?
             .map_err(|_| format!("did not finish within {TIMEOUT:?}"))?;
         if ended.status.success() {
-            return Ok(last_url(&String::from_utf8_lossy(&ended.output)));
+            return Ok(last.finish());
         }
-        let errors = one_line(truncated(&String::from_utf8_lossy(&ended.errors), 1_000));
+        let errors = one_line(&String::from_utf8_lossy(&ended.errors));
         tracing::warn!(status = %ended.status, errors, "--evidence-upload failed");
         if retries.next().is_none() {
             return Err(format!("failed ({}); see the agent's log", ended.status));
@@ -51,6 +57,31 @@ fn command(program: &Diagnostic, archive: &Path) -> Command {
     command
 }
 
+/// Finds the last URL in output of any length.
+#[derive(Default)]
+struct LastUrl {
+    word: Vec<u8>,
+    url: Option<String>,
+}
+
+impl LastUrl {
+    fn read(&mut self, output: &[u8]) {
+        for byte in output {
+            if byte.is_ascii_whitespace() {
+                self.url = last_url(&String::from_utf8_lossy(&self.word)).or(self.url.take());
+                self.word.clear();
+            } else if self.word.len() < MAX_WORD_BYTES {
+                self.word.push(*byte);
+            }
+        }
+    }
+
+    fn finish(mut self) -> Option<String> {
+        self.read(b"\n");
+        self.url
+    }
+}
+
 /// Returns the last URL in `output`, without a password or a signature.
 pub(super) fn last_url(output: &str) -> Option<String> {
     let words = output.split_whitespace().rev().filter(|word| word.contains("://"));
@@ -60,4 +91,23 @@ pub(super) fn last_url(output: &str) -> Option<String> {
     url.set_query(None);
     url.set_fragment(None);
     Some(url.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn last_url_is_found_anywhere_in_long_output() {
+        const NOISE: &str = "yes 'DEBUG part uploaded' | head -n 70000";
+        for script in [
+            format!("echo s3://old/a.tar; {NOISE}; printf s3://bucket/a.tar"),
+            format!("{NOISE}; echo to s3://bucket/a.tar; {NOISE}"),
+        ] {
+            let arguments = vec!["-c".to_owned(), script];
+            let program = Diagnostic { program: "/bin/sh".into(), arguments };
+            let url = run(&program, Path::new("a.tar"), &Clock::system()).await.unwrap();
+            assert_eq!(url.as_deref(), Some("s3://bucket/a.tar"));
+        }
+    }
 }
