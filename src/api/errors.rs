@@ -6,6 +6,7 @@ use navarch_proto::{
     peer::Effect,
 };
 use navarch_store::{ProposeError, ReadError};
+use navarch_util::abridged;
 use tonic::{Code, Status, metadata::AsciiMetadataValue};
 
 /// Metadata key that records whether a call that failed with `unavailable` may have taken effect.
@@ -42,6 +43,16 @@ pub(super) fn take_effect(status: &mut Status) -> Effect {
         Some(mark) if mark == EFFECT_UNKNOWN => Effect::Unknown,
         Some(_) => Effect::None,
     }
+}
+
+/// Shortens an error that quotes a long value. gRPC sends the message in a header, and a client
+/// drops a response whose headers exceed its limit. The suggested limit is 8 KiB, and percent-encoding
+/// can triple the size. Source: "gRPC over HTTP2", `doc/PROTOCOL-HTTP2.md` of gRPC.
+pub(super) fn fit_into_header(status: Status) -> Status {
+    const MAX_MESSAGE_BYTES: usize = 2_500;
+    let message = abridged(status.message(), MAX_MESSAGE_BYTES);
+    let details = bytes::Bytes::copy_from_slice(status.details());
+    Status::with_details_and_metadata(status.code(), message, details, status.metadata().clone())
 }
 
 fn unavailable(message: String, effect: &'static str) -> Status {

@@ -8,10 +8,13 @@ use std::{
 use bytes::Bytes;
 use miette::{Diagnostic, LabeledSpan, MietteHandlerOpts, SourceCode};
 use navarch_client::CallError;
+use navarch_util::{abridged, escape_unprintable};
 use tonic::Code;
 
 /// A line width large enough to disable wrapping.
 const NO_WRAP_WIDTH: usize = 10_000;
+/// The length above which the middle of an error's line is left out.
+const MAX_LINE_BYTES: usize = 2_000;
 
 /// The reason a command failed. Each kind has a distinct exit code.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,7 +65,7 @@ pub(crate) struct Failure {
 impl Failure {
     /// Creates a failure with the given kind and message.
     pub(crate) fn new(kind: FailureKind, message: impl Into<String>) -> Self {
-        Self { kind, message: message.into(), help: None, cause: None }
+        Self { kind, message: readable(&message.into()), help: None, cause: None }
     }
 
     /// Creates a failure for an invalid command line or input file.
@@ -77,7 +80,7 @@ impl Failure {
 
     /// Adds a hint about what to try next.
     pub(crate) fn help(mut self, help: impl Into<String>) -> Self {
-        self.help = Some(help.into());
+        self.help = Some(readable(&help.into()));
         self
     }
 
@@ -116,11 +119,7 @@ impl Failure {
     /// Converts a failed RPC into a failure. `what` names the operation, such as `list the nodes`.
     pub(crate) fn from_call(what: &str, error: &CallError) -> Self {
         let kind = FailureKind::from(error.failure());
-        // A replica's error may contain untrusted text, so unprintable characters are removed.
-        // Newlines are kept, because configuration errors are listed one per line.
         let text = format!("cannot {what}: {error}");
-        let text = text
-            .replace(|letter: char| navarch_util::is_unprintable(letter) && letter != '\n', " ");
         let has_remedy = kind == FailureKind::NotFound && text.contains("`navarch ");
         let failure = Self::new(kind, text);
         match next_step(kind).filter(|_| !has_remedy) {
@@ -167,6 +166,13 @@ fn set_error_style(terminal: bool) {
         }
         Box::new(options.width(NO_WRAP_WIDTH).unicode(false).build())
     }));
+}
+
+/// Prepares an error, which may quote any argument or outside text, for the terminal. Line breaks
+/// are kept, because several errors are listed one per line.
+pub(crate) fn readable(message: &str) -> String {
+    let lines = message.split('\n').map(|line| abridged(line, MAX_LINE_BYTES));
+    escape_unprintable(&lines.collect::<Vec<_>>().join("\n")).into_owned()
 }
 
 impl fmt::Display for Failure {

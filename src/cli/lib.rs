@@ -112,7 +112,11 @@ fn run_arguments(arguments: &[OsString]) -> ExitCode {
         Err(error) => {
             // clap also returns `--help` and `--version` as errors, with exit code 0. A failure to
             // print, such as to a closed pipe, is ignored.
-            let _ = error.print();
+            let text = error.to_string();
+            match failure::readable(&text) {
+                shown if error.use_stderr() && shown != text => output::message(shown.trim_end()),
+                _ => drop(error.print()),
+            }
             if is_address(&error) {
                 output::message(
                     "\ntip: to specify several replicas, separate them with commas in one value",

@@ -13,7 +13,7 @@ use navarch_proto::{
     timestamp::from_unix_ms,
 };
 use navarch_store::backup::{FileError, PartialFile};
-use navarch_util::counted;
+use navarch_util::{counted, escape_unprintable};
 use serde_json::{Map, Value, json};
 
 use crate::{failure::Failure, invocation::Invocation};
@@ -108,6 +108,6 @@ fn absent_members(groups: &[ListReplicasResponse]) -> BTreeSet<String> {
 fn write(path: &Path, bundle: &Value) -> Result<(), FileError> {
     let temporary = path.with_extension(format!("{}.partial", std::process::id()));
     let mut file = PartialFile::create(temporary, 0o600)?;
-    file.write(format!("{bundle:#}\n").as_bytes())?;
+    file.write(escape_unprintable(&format!("{bundle:#}\n")).as_bytes())?;
     file.link(path)
 }

@@ -5,6 +5,8 @@ use std::io::{self, IsTerminal as _};
 use clap::ValueEnum;
 use tracing_subscriber::{EnvFilter, fmt};
 
+use crate::output::LogWriter;
+
 /// The output format of log lines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, ValueEnum)]
 pub enum LogFormat {
@@ -41,7 +43,10 @@ pub fn start(level: &str, format: LogFormat) -> Result<(), FilterError> {
         .map_err(|error| FilterError { given: level.to_owned(), reason: error.to_string() })?;
     let color = io::stderr().is_terminal()
         && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
-    let builder = fmt().with_env_filter(filter).with_writer(io::stderr).with_ansi(color);
+    let builder = fmt()
+        .with_env_filter(filter)
+        .with_writer(move || LogWriter { has_color: color })
+        .with_ansi(color);
     // The only possible error is that logging is already initialized, which is harmless.
     let _ = match format {
         LogFormat::Text => builder.try_init(),

@@ -121,7 +121,8 @@ impl<'a> ErrorBody<'a> {
 /// Encodes `status` as the JSON body of a Connect error.
 pub(super) fn error_json(status: &Status) -> Vec<u8> {
     // Serializing strings and lists of strings cannot fail.
-    serde_json::to_vec(&ErrorBody::of(status)).unwrap_or_default()
+    super::json::escaped(serde_json::to_vec(&ErrorBody::of(status)).unwrap_or_default().into())
+        .into()
 }
 
 /// Builds the error response for an unsupported HTTP method, path or content type.

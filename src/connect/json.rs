@@ -1,6 +1,7 @@
 use std::str;
 
 use bytes::{BufMut as _, Bytes, BytesMut};
+use navarch_util::escape_unprintable;
 use prost::Message as _;
 use prost_reflect::{DeserializeOptions, DynamicMessage, MessageDescriptor, SerializeOptions};
 use tonic::Status;
@@ -52,7 +53,17 @@ pub fn from_protobuf(message: Bytes, descriptor: &MessageDescriptor) -> Result<B
     message
         .serialize_with_options(&mut serde_json::Serializer::new(&mut out), &RESPONSE)
         .map_err(|error| Status::internal(format!("cannot write {name} as JSON: {error}")))?;
-    Ok(out.into_inner().freeze())
+    Ok(escaped(out.into_inner().freeze()))
+}
+
+/// Escapes the unprintable characters that `serde_json` leaves as they are, because people also
+/// read responses in a terminal.
+pub(super) fn escaped(json: Bytes) -> Bytes {
+    const DELETE: u8 = 0x7f;
+    if json.iter().fold(0, |highest, byte| highest.max(*byte)) < DELETE {
+        return json;
+    }
+    escape_unprintable(&String::from_utf8_lossy(&json)).into_owned().into()
 }
 
 /// Returns whether `message` decodes as the given protobuf type.

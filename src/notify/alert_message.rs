@@ -1,5 +1,6 @@
 use navarch_config::AlertTemplate;
 use navarch_host::Environment;
+use navarch_util::one_line;
 use serde_json::Value;
 
 use super::{NotifyError, headers::fill_in};
@@ -38,7 +39,7 @@ impl AlertMessage {
             filled.push_str(parts.next().unwrap_or_default());
             for part in parts {
                 let (placeholder, rest) = part.split_once("}}").unwrap_or((part, ""));
-                filled.push_str(&self.value_of(placeholder.trim()));
+                filled.push_str(&one_line(&self.value_of(placeholder.trim())));
                 filled.push_str(rest);
             }
             Ok(filled)

@@ -3,6 +3,7 @@ use std::{collections::BTreeMap, time::Duration};
 use async_trait::async_trait;
 use navarch_host::{Clock, Environment};
 use navarch_outbound::Trust;
+use navarch_util::one_line;
 use reqwest::{Client, RequestBuilder, Url};
 use serde::{Deserialize, Serialize};
 
@@ -45,7 +46,7 @@ pub struct Webhook {
 struct NoticeBody<'a> {
     event: &'a str,
     node_id: &'a str,
-    reason: &'a str,
+    reason: String,
     timestamp: String,
 }
 
@@ -57,7 +58,7 @@ struct HealthBody<'a> {
     from: &'a str,
     to: &'a str,
     rule: &'a str,
-    reason: &'a str,
+    reason: String,
     timestamp: String,
 }
 
@@ -129,7 +130,9 @@ impl Notifier for Webhook {
     }
 
     async fn replace(&self, request: &ReplaceRequest) -> Result<(), NotifyError> {
-        let post = self.client.post(parsed(&self.parts.drain_url)?).json(request);
+        let faults = request.faults.iter().map(|fault| one_line(fault)).collect();
+        let body = ReplaceRequest { reason: one_line(&request.reason), faults, ..request.clone() };
+        let post = self.client.post(parsed(&self.parts.drain_url)?).json(&body);
         self.send(post.header("idempotency-key", request.id.as_str())).await.map(drop)
     }
 
@@ -155,7 +158,7 @@ impl NodeHealthObserver for Webhook {
             from: &transition.from,
             to: &transition.to,
             rule: &transition.rule,
-            reason: &transition.reason,
+            reason: one_line(&transition.reason),
             timestamp: rfc_3339(transition.at_ms),
         };
         self.notify("health_url", &self.parts.health_url, &body).await
@@ -166,7 +169,7 @@ fn body<'a>(event: &'a str, notice: &'a Notice) -> NoticeBody<'a> {
     NoticeBody {
         event,
         node_id: &notice.node_id,
-        reason: &notice.reason,
+        reason: one_line(&notice.reason),
         timestamp: rfc_3339(notice.at_ms),
     }
 }

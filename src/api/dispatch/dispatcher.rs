@@ -30,7 +30,7 @@ use super::{
 };
 use crate::{
     call::{Api, Call, CallContext, Consistency},
-    errors::{from_propose, take_effect},
+    errors::{fit_into_header, from_propose, take_effect},
 };
 
 /// The response header that carries the leader's API address.
@@ -221,7 +221,7 @@ impl Inner {
             // The metadata that records whether the call took effect is only for forwarding, and
             // must not reach the client.
             take_effect(&mut status);
-            status.into_http()
+            fit_into_header(status).into_http()
         });
         let headers = response.headers_mut();
         if !headers.contains_key(APPLIED_INDEX) {

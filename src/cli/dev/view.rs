@@ -5,15 +5,12 @@ use navarch_config::format_millis;
 use super::child::ProcessEvent;
 use crate::{
     duration::millis,
-    output::Screen,
+    output::{CLEAR, Screen},
     status::overview::{Overview, node_counts, redundancy_line},
 };
 
 /// Number of recent messages shown below the live screen.
 const MAX_MESSAGES: usize = 10;
-
-/// ANSI sequence that clears the terminal and moves the cursor to the top left.
-const CLEAR: &str = "\u{1b}[H\u{1b}[2J";
 
 /// The output of a running dev group: a live screen on a terminal, and otherwise one line per
 /// change.

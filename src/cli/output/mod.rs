@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `format` | the output formats |
 //! | `printer` | writes records in the selected format |
+//! | `terminal` | escapes for unprintable characters, in every format |
 //! | `progress` | progress messages on stderr |
 //! | `record` | the trait for messages that can be shown as table rows |
 //! | `table` | tables that fit the terminal width |
@@ -20,10 +21,8 @@ mod printer;
 mod progress;
 mod record;
 mod table;
+mod terminal;
 mod topic;
-
-/// ANSI sequence that clears the terminal and moves the cursor to the top left.
-pub(crate) const CLEAR: &str = "\u{1b}[H\u{1b}[2J";
 
 pub(crate) use format::{Format, FormatChoice};
 pub(crate) use json::{message_value, read_message};
@@ -31,6 +30,7 @@ pub(crate) use printer::{Printer, ResultLine, message};
 pub(crate) use progress::Progress;
 pub(crate) use record::Record;
 pub(crate) use table::{Cell, CellStyle, Column, Screen, render, render_pairs};
+pub(crate) use terminal::{CLEAR, LogWriter};
 pub(crate) use topic::topic_label;
 
 /// Formats labels as `k=v,k=v`, sorted by name.

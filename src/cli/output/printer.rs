@@ -1,7 +1,10 @@
-use std::io::{self, IsTerminal, Write};
+use std::{
+    borrow::Cow,
+    io::{self, IsTerminal, Write},
+};
 
 use navarch_host::Clock;
-use navarch_util::one_line;
+use navarch_util::{escape_unprintable, one_line};
 use serde::Serialize;
 use serde_json::Value;
 
@@ -11,6 +14,7 @@ use super::{
     json::message_value,
     record::Record,
     table::{self, Screen},
+    terminal::{CLEAR, Escapable, escaped},
 };
 use crate::failure::Failure;
 
@@ -168,7 +172,7 @@ impl Printer {
     /// Prints a value as YAML if that format is selected, and otherwise as JSON.
     pub(crate) fn value<T: Serialize>(&mut self, value: &T) -> Result<(), Failure> {
         let text = if self.format == Format::Yaml {
-            serde_saphyr::to_string(value).map_err(|error| error.to_string())
+            yaml(value)
         } else {
             serde_json::to_string_pretty(value).map_err(|error| error.to_string())
         };
@@ -180,7 +184,7 @@ impl Printer {
     /// Prints a YAML file as it is, or as JSON if that format is selected.
     pub(crate) fn document(&mut self, yaml: &str) -> Result<(), Failure> {
         if self.format != Format::Json {
-            return self.text(yaml);
+            return self.text(&navarch_host::plain_text(yaml));
         }
         let value = serde_saphyr::from_str::<Value>(yaml).map_err(|error| {
             Failure::refused(format!("cannot convert the file to JSON: {error}"))
@@ -197,8 +201,10 @@ impl Printer {
         self.line(&value.to_string())
     }
 
-    /// Prints `text` without a trailing newline.
+    /// Prints `text` without a trailing newline. It may start with [`CLEAR`].
     pub(crate) fn text(&mut self, text: &str) -> Result<(), Failure> {
+        let (clear, text) = text.strip_prefix(CLEAR).map_or(("", text), |rest| (CLEAR, rest));
+        let text = &format!("{clear}{}", escaped(text, self.screen.color));
         if let Some(captured) = &mut self.captured {
             captured.output.push_str(text);
             return Ok(());
@@ -213,10 +219,19 @@ impl Printer {
     }
 }
 
+fn yaml(value: &impl Serialize) -> Result<String, String> {
+    let plain = serde_saphyr::to_string(value).map_err(|error| error.to_string())?;
+    if matches!(escape_unprintable(&plain), Cow::Borrowed(_)) {
+        return Ok(plain);
+    }
+    let value = serde_json::to_value(value).map_err(|error| error.to_string())?;
+    serde_saphyr::to_string(&Escapable(&value)).map_err(|error| error.to_string())
+}
+
 /// Prints an informational message to stderr.
 pub(crate) fn message(text: &str) {
     // A write error is ignored, because there is nowhere else to report it.
-    let _ = writeln!(io::stderr(), "{text}");
+    let _ = writeln!(io::stderr(), "{}", escape_unprintable(text));
 }
 
 /// Returns `COLUMNS` if it is set, and otherwise the terminal's width.

@@ -1,6 +1,6 @@
 use std::fmt::Write as _;
 
-use navarch_util::is_invisible;
+use navarch_util::{escape_unprintable, is_invisible, is_unprintable};
 
 use super::{
     document::{Entry, Kind, Node, Value, parse as parse_document},
@@ -193,7 +193,8 @@ impl From<&Node> for Yaml {
 fn literal_block(quoted: &str, indent: usize) -> Option<String> {
     let text: String = serde_json::from_str(quoted).ok()?;
     let body = text.strip_suffix('\n').filter(|body| !body.is_empty() && body.trim() == *body)?;
-    let is_plain = |letter: char| letter == '\n' || !(letter.is_control() || is_invisible(letter));
+    let is_plain =
+        |letter: char| letter == '\n' || !(is_unprintable(letter) || is_invisible(letter));
     let line =
         |line: &str| format!("\n{}{line}", " ".repeat(if line.is_empty() { 0 } else { indent }));
     body.chars().all(is_plain).then(|| format!("|{}", body.lines().map(line).collect::<String>()))
@@ -201,7 +202,7 @@ fn literal_block(quoted: &str, indent: usize) -> Option<String> {
 
 /// Quotes `text` as a JSON string, which is also a valid double-quoted YAML scalar.
 fn quoted(text: &str) -> String {
-    serde_json::Value::from(text).to_string()
+    escape_unprintable(&serde_json::Value::from(text).to_string()).into_owned()
 }
 
 /// Formats a map key, quoting it unless every YAML parser would read it as a plain string.

@@ -3,6 +3,7 @@ use navarch_fleet::{
 };
 use navarch_proto::fleet::{SchedulerNodeRecord, UncordonNode, proposal::Kind};
 use navarch_scheduler::{DriverUpgrade, SchedulerNode};
+use navarch_util::one_line;
 
 use super::{occupation::describe_work, testimony::is_acted_on, view::SchedulerView};
 use crate::operation::drain::drains::{accept, conclude};
@@ -75,8 +76,10 @@ pub(super) fn plan(
     };
     let was_cordoned = !seen.was_never_cordoned
         && node.scheduler.as_ref().is_some_and(|record| record.cordoned_by_us);
-    let has_old_reason =
-        seen.cordoned_by_us.as_deref().is_some_and(|reason| reason != node.reason());
+    let has_old_reason = seen
+        .cordoned_by_us
+        .as_deref()
+        .is_some_and(|reason| one_line(reason) != one_line(node.reason()));
     let (call, step) = match (is_out, is_held) {
         _ if fleet.mode_of(node) == Mode::Observe => (ours.then_some(Call::Release), None),
         // The taint would keep the new driver's Pods out. The upgrade's own cordon keeps jobs out.

@@ -1,6 +1,7 @@
 //! Records what happened to a Pod or a Node. Source: "Event" (core/v1), Kubernetes API reference.
 
 use http::StatusCode;
+use navarch_util::one_line;
 use serde_json::json;
 
 use super::api::{Api, refused, timestamp};
@@ -23,7 +24,7 @@ pub(super) async fn create(
             "involvedObject": {
                 "apiVersion": version, "kind": kind, "namespace": namespace, "name": name, "uid": uid,
             },
-            "type": "Warning", "reason": reason, "message": message,
+            "type": "Warning", "reason": reason, "message": one_line(message),
             "source": { "component": "navarch" }, "reportingComponent": "navarch",
             "firstTimestamp": now, "lastTimestamp": now, "count": 1,
         });
@@ -47,7 +48,7 @@ pub(super) async fn create_for_node(
         "involvedObject": {
             "apiVersion": "v1", "kind": "Node", "name": node.name, "uid": node.ownership.uid,
         },
-        "type": kind, "reason": event.topic, "message": event.text,
+        "type": kind, "reason": event.topic, "message": one_line(&event.text),
         "source": { "component": "navarch" }, "reportingComponent": "navarch",
         "firstTimestamp": at, "lastTimestamp": at, "count": 1,
     });

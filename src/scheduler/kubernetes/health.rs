@@ -1,3 +1,4 @@
+use navarch_util::one_line;
 use reqwest::StatusCode;
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{Value, json};
@@ -45,8 +46,8 @@ pub(super) async fn update_condition(
     let reply = api.get(&["api", "v1", "nodes", node]).await?;
     let current = decode::<Node>(&reply)?.status.conditions;
     let current = current.iter().find(|condition| condition.kind == own.kind);
-    let now = api.now();
-    let Some(condition) = condition(current, own, why, &now) else { return Ok(()) };
+    let (now, why) = (api.now(), why.map(one_line));
+    let Some(condition) = condition(current, own, why.as_deref(), &now) else { return Ok(()) };
     let patch = json!({ "status": { "conditions": [condition] } });
     let path = ["api", "v1", "nodes", node, "status"];
     let reply = api.patch(&path, Patch::Strategic, &patch).await?;

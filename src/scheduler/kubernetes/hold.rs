@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use navarch_util::one_line;
 use reqwest::StatusCode;
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{Map, Value, json};
@@ -91,7 +92,8 @@ pub(super) async fn set_taint(
     reason: Option<&str>,
     protects: bool,
 ) -> Result<(), SchedulerError> {
-    update(api, node, |stored| patch(stored, reason, protects)).await
+    let reason = reason.map(one_line);
+    update(api, node, |stored| patch(stored, reason.as_deref(), protects)).await
 }
 
 pub(super) async fn set_protection(

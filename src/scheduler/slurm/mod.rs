@@ -19,6 +19,8 @@
 //! the reason after a node resumes, so the node's state is authoritative, and
 //! [`Scheduler::release`] overwrites the reason.
 
+use navarch_util::one_line;
+
 mod api;
 mod credential;
 mod finished;
@@ -176,6 +178,11 @@ impl Slurm {
     }
 }
 
+/// Returns the drain reason that marks a node as Navarch's. People read it in a terminal.
+fn own_reason(reason: &str) -> String {
+    format!("{OWN_REASON}{}", one_line(reason))
+}
+
 #[async_trait]
 impl Scheduler for Slurm {
     fn name(&self) -> &'static str {
@@ -226,7 +233,7 @@ impl Scheduler for Slurm {
     }
 
     async fn hold(&self, node: &str, reason: &str) -> Result<(), SchedulerError> {
-        let reason = format!("{OWN_REASON}{reason}");
+        let reason = own_reason(reason);
         match self.node(node).await? {
             Some(current)
                 if current.is_held() && (!current.is_ours() || current.reason == reason) =>
@@ -250,7 +257,7 @@ impl Scheduler for Slurm {
     async fn take_over_cordon(&self, node: &str, reason: &str) -> Result<(), SchedulerError> {
         match self.node(node).await? {
             Some(current) if current.liftable(&self.health_check_prefixes).is_some() => {
-                self.change(node, "DRAIN", &format!("{OWN_REASON}{reason}")).await
+                self.change(node, "DRAIN", &own_reason(reason)).await
             }
             _ => Err(SchedulerError::Failed(
                 "the node's drain has changed since the last poll, and was left as it is"
@@ -293,7 +300,8 @@ impl Scheduler for Slurm {
         let found: Vec<Job> = self.api.find(&["job", number]).await?;
         let found = found.into_iter().find(|one| one.job_id.to_string() == number);
         let Some(Job { admin_comment: old, .. }) = found else { return Ok(()) };
-        if old.contains(text) || old.len() > MAX_COMMENT_BYTES {
+        let text = one_line(text);
+        if old.contains(&text) || old.len() > MAX_COMMENT_BYTES {
             return Ok(());
         }
         let separator = if old.is_empty() { "" } else { "; " };
