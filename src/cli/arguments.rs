@@ -1,4 +1,4 @@
-use clap::{CommandFactory as _, Parser, Subcommand};
+use clap::{CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 
 use super::{
     access::{
@@ -62,7 +62,7 @@ pub(crate) fn definition() -> clap::Command {
 }
 
 fn ungrouped() -> clap::Command {
-    listing::with_watch(Arguments::command(), "")
+    super::typed::forgiving(listing::with_watch(Arguments::command(), ""))
 }
 
 /// Parses a command line. The grouped help is rendered only after an error, which is how clap
@@ -307,8 +307,9 @@ async fn get(arguments: GetArguments, invocation: &mut Invocation) -> Result<(),
         return arguments.run(invocation).await;
     };
     let line = ["navarch"].into_iter().chain(line);
-    let equivalent =
-        Arguments::try_parse_from(line).map_err(|error| Failure::usage(error.to_string()))?;
+    let matches = ungrouped().try_get_matches_from(line);
+    let equivalent = matches.and_then(|matches| Arguments::from_arg_matches(&matches));
+    let equivalent = equivalent.map_err(|error| Failure::usage(error.to_string()))?;
     Box::pin(equivalent.command.run(invocation)).await
 }
 

@@ -139,7 +139,7 @@ fn capacity(text: &str) -> Result<(String, u32), String> {
 }
 
 fn percent(text: &str) -> Result<f64, String> {
-    match text.parse() {
+    match crate::typed::percent(text) {
         Ok(percent) if (0.0..=100.0).contains(&percent) => Ok(percent),
         _ => Err(format!("`{text}` is not a number from 0 to 100")),
     }

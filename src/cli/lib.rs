@@ -16,7 +16,7 @@
 //! | `settings`, `context_file` | global flags, environment and context file |
 //! | `invocation` | a command's settings, printer, clock and client |
 //! | `failure`, `output` | errors and exit codes; output formats |
-//! | `choices`, `duration`, `file_argument` | argument parsers |
+//! | `typed`, `choices`, `duration`, `time`, `file_argument` | argument parsers |
 //! | `listing`, `watch`, `names` | `--watch` and `-o csv` of lists; warnings about unknown names |
 //! | `confirm` | `--dry-run`, `--yes` and the confirmation prompt |
 //! | `blocking`, `signals`, `telemetry`, `log_filter` | blocking work; signal handling; logging |
@@ -68,6 +68,7 @@ mod support_bundle;
 pub mod telemetry;
 mod time;
 mod topology;
+mod typed;
 mod version;
 mod watch;
 
@@ -190,7 +191,7 @@ async fn run(
         invocation.printer.use_csv();
     }
     if !command.offline() {
-        names::check_pools(flags, &invocation).await;
+        names::check_filters(&name, flags, &invocation).await;
     }
     match listing::is_watched(flags) {
         true => watch::run(matches, &mut invocation).await,

@@ -171,3 +171,44 @@ async fn status_command_reports_an_unreachable_provider() {
         wait_for_status(&turn, group.address(replica), "to provider rack failed").await;
     }
 }
+
+#[tokio::test]
+async fn filter_that_matches_no_known_name_warns_in_every_output_format() {
+    let turn = Turn::take().await;
+    let group = start(&turn).await;
+    for (line, warning) in [
+        ("list --provider =1+2", "has the provider `=1+2`; did you mean `=1+1`?"),
+        ("instance list --region eu", "is in the region `eu`"),
+        ("list --zone 9", "no node is in the zone `9`"),
+        ("list -l Rack=7", "no node has the label `Rack`; did you mean `rack`?"),
+        ("list -l rack=9", "no node's label `rack` is `9`"),
+        ("operation list --node n77", "host name or address `n77`; did you mean `n7`?"),
+        ("incident list --gpu GPU-1", "serial number `GPU-1`"),
+        ("incident list --fault XID79", "no incident has the fault `xid-79`"),
+        ("events --subject node/n77", "no retained event is about `node/n77`"),
+        ("audit --by nobody", "no retained event has the actor `nobody`"),
+    ] {
+        for format in ["table", "json", "csv"] {
+            expect(&group, &format!("{line} -o {format}"), '0', warning).await;
+        }
+    }
+    for line in [
+        "list --zone 7 --provider =1+1 -l rack=8",
+        "incident list --node n7",
+        "events --subject n7",
+    ] {
+        let output = cli_output(group.address(0), line).await;
+        assert!(output.starts_with('0') && !output.contains("warning"), "{line}: {output}");
+    }
+}
+
+#[tokio::test]
+async fn error_about_a_very_long_argument_arrives_and_quotes_only_its_start() {
+    let turn = Turn::take().await;
+    let group = start(&turn).await;
+    let long = "é".repeat(50_000);
+    for verb in ["explain job", "pool get", "incident get", "instance get", "list --state"] {
+        let output = cli_output(group.address(0), &format!("{verb} {long}")).await;
+        assert!(output.starts_with(['1', '2', '3']) && output.len() < 2_000, "{verb}: {output}");
+    }
+}

@@ -21,6 +21,7 @@ use navarch_client::{
 };
 use navarch_fleet::{LIFECYCLE_LEVEL, sweep_name};
 use navarch_proto::api::{self, CheckRunState, Sweep};
+use navarch_util::typed;
 
 use self::{machines::Machines, rows::members, run::RunArguments};
 use super::{
@@ -63,7 +64,8 @@ pub(crate) enum CheckCommand {
 
 /// Parses a check ID such as `check-3`. Also accepts the bare number, as shown in JSON output.
 fn parse_id(text: &str) -> Result<u64, String> {
-    let number = text.strip_prefix("check-").unwrap_or(text).parse();
+    let text = typed::keyword(text);
+    let number = text.strip_prefix("check-").unwrap_or(&text).parse();
     number.map_err(|_| "use an ID from `navarch check list`, such as check-3".to_owned())
 }
 

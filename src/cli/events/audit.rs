@@ -27,6 +27,7 @@ impl AuditArguments {
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
         let actor = self.by.unwrap_or_default();
         let filter = ListEventsRequest { audit: true, actor, ..ListEventsRequest::default() };
+        crate::names::check_events(&filter, invocation).await;
         let mut reader = EventReader::open(filter, self.since, invocation).await?;
         if self.follow {
             return reader.follow(invocation).await;

@@ -11,15 +11,16 @@ use navarch_proto::{
     api::{self, FleetEvent, ListEventsRequest},
     timestamp::to_unix_ms,
 };
-use navarch_util::one_line;
+use navarch_util::{one_line, typed};
 use tonic::Code;
 
 use super::{
-    duration,
     failure::{Failure, FailureKind},
     invocation::Invocation,
+    names,
     node::resolve,
     output::{Format, Record as _, age, message, message_value},
+    time::Time,
 };
 
 /// Maximum number of events per request.
@@ -57,27 +58,19 @@ pub(crate) struct EventsArguments {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Since {
     Index(u64),
-    /// A duration before the current time.
-    Ago(Duration),
-    /// Milliseconds since the Unix epoch.
-    Time(u64),
+    Time(Time),
 }
 
 impl FromStr for Since {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        if let Ok(index) = text.parse() {
-            return Ok(Self::Index(index));
+        match typed::name(text).parse() {
+            Ok(index) => Ok(Self::Index(index)),
+            Err(_) => {
+                text.parse().map(Self::Time).map_err(|error| format!("{error}, nor an index"))
+            }
         }
-        if let Ok(ago) = duration::parse(text) {
-            return Ok(Self::Ago(ago));
-        }
-        let time = text.parse::<jiff::Timestamp>().ok();
-        let ms = time.and_then(|time| u64::try_from(time.as_millisecond()).ok());
-        ms.map(Self::Time).ok_or_else(|| {
-            format!("`{text}` is not a duration (1h30m), a time (2026-12-18T17:00:00Z) or an index")
-        })
     }
 }
 
@@ -89,7 +82,7 @@ impl EventsArguments {
             actor: self.actor.unwrap_or_default(),
             ..ListEventsRequest::default()
         };
-        super::names::check_event_kind(&filter.kind);
+        names::check_events(&filter, invocation).await;
         let mut reader = EventReader::open(filter, self.since, invocation).await?;
         if self.follow {
             return reader.follow(invocation).await;
@@ -137,8 +130,7 @@ impl EventReader {
                 reader.since = Some(index);
                 return Ok(reader);
             }
-            Some(Since::Time(ms)) => ms,
-            Some(Since::Ago(ago)) => now_ms.saturating_sub(duration::millis(ago)),
+            Some(Since::Time(time)) => time.unix_ms(now_ms),
         };
         reader.since = Some(reader.before(time_ms, invocation).await?);
         Ok(reader)
@@ -309,8 +301,8 @@ mod tests {
     fn since_flag_parses_durations_times_and_indexes() {
         let read = |text: &str| text.parse::<Since>();
         assert_eq!(read("3"), Ok(Since::Index(3)));
-        assert_eq!(read("1h"), Ok(Since::Ago(Duration::from_hours(1))));
-        assert_eq!(read("1970-01-01T00:00:01Z"), Ok(Since::Time(1_000)));
-        assert!(read("yesterday").unwrap_err().contains("`yesterday`"));
+        assert_eq!(read("1h"), Ok(Since::Time(Time::Ago(Duration::from_hours(1)))));
+        assert_eq!(read("1970-01-01T00:00:01Z"), Ok(Since::Time(Time::At(1_000))));
+        assert!(read("soon").unwrap_err().contains("`soon`"));
     }
 }

@@ -8,6 +8,7 @@ use std::{
 use clap::Args;
 use navarch_config::{Yaml, quoted};
 use navarch_provider::join_key::{self, JoinKey};
+use navarch_util::typed;
 use serde_json::json;
 
 use crate::{failure::Failure, invocation::Invocation};
@@ -35,7 +36,7 @@ struct Host {
 
 fn parse_host(text: &str) -> Result<Host, String> {
     let invalid = || "expected HOST or HOST:PORT, such as 10.0.0.1 or [fd00::1]:50051".to_owned();
-    let text = text.trim();
+    let text = typed::name(text);
     let (name, port) =
         text.rsplit_once(':').filter(|_| !text.ends_with(']')).unwrap_or((text, "50051"));
     let port = port.parse().ok().filter(|port| (1..u16::MAX).contains(port)).ok_or_else(invalid)?;

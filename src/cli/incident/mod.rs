@@ -73,7 +73,7 @@ pub(crate) struct ListArguments {
     #[arg(long, value_parser = classes())]
     class: Option<String>,
     /// Only list incidents with this fault, such as xid-79
-    #[arg(long)]
+    #[arg(long, value_parser = crate::typed::fault)]
     fault: Option<String>,
     /// Only list incidents that had not ended at this time, such as `7d` or `2026-12-01`
     #[arg(long, value_name = "TIME")]
@@ -133,13 +133,6 @@ async fn read(incident_id: String, invocation: &Invocation) -> Result<api::Incid
 impl ListArguments {
     async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
         let node = resolve::one(&self.node.unwrap_or_default(), invocation).await?;
-        let empty = match node.is_empty() && self.gpu.is_none() {
-            true if self.fault.is_some() => {
-                "no incidents match; `navarch reliability --by fault` shows the names of faults"
-            }
-            true => "no incidents match",
-            false => "no incidents match, or no node or GPU has that name",
-        };
         let is_table = matches!(invocation.printer.format(), Format::Table | Format::Wide);
         let limit = self.limit.or(is_table.then_some(TABLE_ROWS)).filter(|limit| *limit > 0);
         let mut request = api::ListIncidentsRequest {
@@ -166,7 +159,7 @@ impl ListArguments {
                 break;
             }
         }
-        invocation.printer.list(&incidents, empty)?;
+        invocation.printer.list(&incidents, "no incidents match")?;
         if !request.page_token.is_empty() {
             invocation.printer.note("there are older incidents; --limit 0 lists all");
         }

@@ -29,7 +29,7 @@ pub(crate) struct ReliabilityArguments {
     #[arg(long, default_value = "provider", value_parser = groups())]
     by: String,
     /// Availability target, such as 99.9; lists the shortfall
-    #[arg(long, value_name = "PERCENT")]
+    #[arg(long, value_name = "PERCENT", value_parser = crate::typed::percent)]
     target: Option<f64>,
     /// Only report on this pool
     #[arg(long)]

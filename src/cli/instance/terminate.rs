@@ -3,7 +3,7 @@ use std::time::Duration;
 use clap::Args;
 use navarch_client::rpc::{TerminateInstance, TerminateOrphans};
 use navarch_proto::api;
-use navarch_util::counted;
+use navarch_util::{counted, typed};
 
 use super::fetch;
 use crate::{
@@ -122,7 +122,8 @@ impl TerminateArguments {
     async fn read(&self, invocation: &Invocation) -> Result<Vec<api::InstanceInfo>, Failure> {
         let mut instances = Vec::<api::InstanceInfo>::new();
         let modes = drain::pool_modes(invocation).await;
-        for id in &self.instance_id {
+        let ids = typed::visible(&self.instance_id.join(" "));
+        for id in ids.split(' ') {
             let instance = fetch(id, invocation).await?;
             if has_node(&instance) && instance.observed {
                 let provider = &instance.provider;

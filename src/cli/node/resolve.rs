@@ -6,7 +6,7 @@ use navarch_client::rpc::ResolveNodes;
 use navarch_fleet::limits::{MAX_ID_BYTES, MAX_NODE_NAMES};
 use navarch_proto::api::{NodeMatches, ResolveNodesRequest};
 use navarch_scheduler::slurm::host_list;
-use navarch_util::one_line;
+use navarch_util::{excerpt, one_line, typed};
 use tonic::Code;
 
 use crate::{
@@ -23,9 +23,12 @@ type MatchesByName = BTreeMap<String, NodeMatches>;
 /// Returns the ID of the node that has this ID, host name or address. An unknown name is returned
 /// unchanged, because records of a deleted node may still have it.
 pub(crate) async fn one(name: &str, invocation: &Invocation) -> Result<String, Failure> {
-    let Some(found) = look_up(&[name.to_owned()], invocation).await? else {
+    // An empty name means "any node" to a filter, which a stray character must not select.
+    let cleaned = Some(typed::name(name)).filter(|name| !name.is_empty()).unwrap_or(name);
+    let Some(found) = look_up(&[name.to_owned(), cleaned.to_owned()], invocation).await? else {
         return Ok(name.to_owned());
     };
+    let name = if found.contains_key(name) { name } else { cleaned };
     let is_list = || host_list::expand_up_to(name, MAX_NODE_NAMES).is_ok_and(|all| all.len() > 1);
     match found.get(name) {
         Some(matches) => only_node(name, matches),
@@ -35,6 +38,12 @@ pub(crate) async fn one(name: &str, invocation: &Invocation) -> Result<String, F
         }
         None => Ok(name.to_owned()),
     }
+}
+
+/// Returns whether a node has this ID, host name or address, or `None` if that is unknown.
+pub(crate) async fn exists(name: &str, invocation: &Invocation) -> Option<bool> {
+    let names = [name.to_owned(), typed::name(name).to_owned()];
+    Some(!look_up(&names, invocation).await.ok()??.is_empty())
 }
 
 /// Returns the IDs of the nodes that IDs, host names, addresses and host lists refer to, in order
@@ -92,19 +101,22 @@ async fn look_up(
 /// Expands each argument that is not a node's name as a host list.
 fn expand(arguments: &[String], found: &MatchesByName) -> Result<Vec<String>, Failure> {
     let (mut names, mut expanded) = (Vec::new(), 0);
-    for argument in arguments {
+    // A shell leaves such an argument for each blank line of a file with CRLF line ends.
+    let is_blank_line = |text: &String| !text.is_empty() && typed::visible(text).is_empty();
+    let has_names = !arguments.iter().all(is_blank_line);
+    for argument in arguments.iter().filter(|one| !(has_names && is_blank_line(one))) {
         if found.contains_key(argument) {
             names.push(argument.clone());
             continue;
         }
         let invalid = |why: String| {
-            let shown: String = argument.chars().take(MAX_ID_BYTES).collect();
-            Failure::usage(one_line(&format!("cannot use `{shown}`: {why}"))).help(
+            Failure::usage(format!("cannot use `{}`: {why}", excerpt(argument))).help(
                 "nothing was changed; write a host list such as 'gpu-[01-16,20]', or select \
                  nodes with --pool",
             )
         };
-        let list = host_list::expand_up_to(argument, MAX_NODE_NAMES).map_err(invalid)?;
+        let list =
+            host_list::expand_up_to(&typed::visible(argument), MAX_NODE_NAMES).map_err(invalid)?;
         expanded += list.len();
         // A request without node IDs would select a whole pool.
         if list.is_empty() {
@@ -137,4 +149,33 @@ fn not_found(names: &[&str]) -> Failure {
     }
     Failure::new(FailureKind::NotFound, one_line(&text))
         .help("nothing was changed; `navarch list -o wide` shows the nodes and their host names")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn expanded(arguments: &[&str]) -> Result<Vec<String>, Failure> {
+        let found = [("odd\u{a0}".to_owned(), NodeMatches::default())].into();
+        expand(&arguments.iter().map(ToString::to_string).collect::<Vec<_>>(), &found)
+    }
+
+    #[test]
+    fn node_lists_as_people_save_them_read_like_clean_ones() {
+        for arguments in [
+            &["\u{feff}n1\r", "n2\u{a0}\r", "\r", "n3\u{200b}"][..],
+            &["\u{feff}n1\r\nn2\r\n\r\nn3\r"],
+            &["n[1-2],\u{a0}n3\r"],
+        ] {
+            assert_eq!(expanded(arguments).unwrap(), ["n1", "n2", "n3"], "{arguments:?}");
+        }
+        assert_eq!(expanded(&["odd\u{a0}"]).unwrap(), ["odd\u{a0}"]);
+    }
+
+    #[test]
+    fn arguments_without_a_name_never_select_a_whole_pool() {
+        for arguments in [&["\r"][..], &["\u{feff}", "\r"], &["n1", ""]] {
+            assert!(expanded(arguments).unwrap_err().to_string().contains("names no node"));
+        }
+    }
 }

@@ -7,7 +7,11 @@ use clap::Args;
 use navarch_proto::api::{ListNodesRequest, NodeInfo};
 
 use super::list;
-use crate::{failure::Failure, invocation::Invocation, names::suggestion};
+use crate::{
+    failure::Failure,
+    invocation::Invocation,
+    names::{suggestion, warn_unless_known},
+};
 
 const MAX_BYTES: usize = 64 << 10;
 
@@ -59,10 +63,11 @@ impl Selectors {
         invocation: &Invocation,
     ) -> Result<(Vec<NodeInfo>, Option<String>), Failure> {
         if let Some(labels) = self.plain() {
-            return Ok((
-                list::nodes(ListNodesRequest { labels, ..request }, invocation).await?,
-                None,
-            ));
+            let nodes = list::nodes(ListNodesRequest { labels, ..request }, invocation).await?;
+            if nodes.is_empty() {
+                self.warn_of_unknown_labels(invocation).await?;
+            }
+            return Ok((nodes, None));
         }
         let mut nodes = list::nodes(request, invocation).await?;
         for unmatched in
@@ -75,7 +80,34 @@ impl Selectors {
         }
         let warning = self.unknown_exclusion(&nodes);
         nodes.retain(|node| self.labels.iter().all(|selector| selector.matches(node)));
+        if nodes.is_empty() {
+            self.warn_of_unknown_labels(invocation).await?;
+        }
         Ok((nodes, warning))
+    }
+
+    /// Warns about each required label that no node of the fleet has.
+    async fn warn_of_unknown_labels(&self, invocation: &Invocation) -> Result<(), Failure> {
+        let all = self.labels.iter().flat_map(|selector| &selector.requirements);
+        let required: Vec<_> = all.filter(|one| !one.is_negated).collect();
+        if required.is_empty() {
+            return Ok(());
+        }
+        let nodes = list::nodes(ListNodesRequest::default(), invocation).await?;
+        let labels =
+            || nodes.iter().filter_map(|node| node.metadata.as_ref()).map(|one| &one.labels);
+        let keys: BTreeSet<_> = labels().flat_map(|labels| labels.keys().cloned()).collect();
+        for Requirement { key, values, .. } in required {
+            warn_unless_known("no node has the label", key, &keys);
+            let known: BTreeSet<_> =
+                labels().filter_map(|labels| labels.get(key).cloned()).collect();
+            if let Some(value) =
+                values.first().filter(|_| keys.contains(key) && values.is_disjoint(&known))
+            {
+                warn_unless_known(&format!("no node's label `{key}` is"), value, &known);
+            }
+        }
+        Ok(())
     }
 
     /// Like [`Selectors::list`], but treats a selector that excludes an unknown label as an error,

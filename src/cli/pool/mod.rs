@@ -88,7 +88,7 @@ pub(crate) struct ReportArguments {
     #[arg(long, value_name = "N", required_unless_present_any = ["pending_jobs", "utilization"])]
     queue_depth: Option<u32>,
     /// Utilization in percent, from 0 to 100
-    #[arg(long, value_name = "PERCENT", allow_negative_numbers = true)]
+    #[arg(long, value_name = "PERCENT", allow_negative_numbers = true, value_parser = crate::typed::percent)]
     utilization: Option<f64>,
     /// How long the metrics stay valid, at most 1h [default: 5m]
     #[arg(long, value_parser = duration::parse_positive, value_name = "DURATION")]

@@ -48,10 +48,12 @@ async fn types(arguments: TypesArguments, invocation: &mut Invocation) -> Result
     let request = api::ListInstanceTypesRequest { provider };
     let mut types = invocation.call::<ListInstanceTypes>(&what, request).await?.types;
     let gpu = gpu.unwrap_or_default().to_lowercase();
-    types.retain(|one| {
-        let names = format!("{} {}", one.gpu_type, one.name).to_lowercase();
-        names.contains(&gpu) && count.is_none_or(|count| one.gpu_count == count)
-    });
+    let models = types.iter().map(|one| one.gpu_type.clone()).collect();
+    types.retain(|one| format!("{} {}", one.gpu_type, one.name).to_lowercase().contains(&gpu));
+    if types.is_empty() && !gpu.is_empty() {
+        crate::names::warn_unless_known("no instance type has the GPU model", &gpu, &models);
+    }
+    types.retain(|one| count.is_none_or(|count| one.gpu_count == count));
     invocation.printer.list(&types, "no matching instance types")
 }
 

@@ -6,7 +6,7 @@ use navarch_fleet::RepairAction;
 use navarch_proto::api::{
     ListNodesRequest, NodeStatus, PlannedNode, RolloutInfo, RolloutPlan, StartRolloutRequest,
 };
-use navarch_util::counted;
+use navarch_util::{counted, typed};
 
 use super::{query::present, status};
 use crate::{
@@ -93,9 +93,11 @@ pub(crate) struct StartArguments {
 }
 
 fn parse_action(text: &str) -> Result<String, String> {
-    let is_valid = text.starts_with("run:") || RepairAction::named(text).is_some();
+    let text = typed::name(text);
+    let text = if text.starts_with("run:") { text.to_owned() } else { typed::keyword(text) };
+    let is_valid = text.starts_with("run:") || RepairAction::named(&text).is_some();
     let valid = "use replace, reboot, reset-gpu, repair-host or run:NAME";
-    is_valid.then(|| text.to_owned()).ok_or_else(|| valid.to_owned())
+    is_valid.then_some(text).ok_or_else(|| valid.to_owned())
 }
 
 fn parse_surge(text: &str) -> Result<String, String> {

@@ -1,6 +1,7 @@
 //! A pool's cost budget.
 
 use navarch_proto::fleet::Budget;
+use navarch_util::typed;
 
 use crate::{
     key::{
@@ -39,7 +40,7 @@ fn read_thresholds(block: &Section<'_>, key: &str) -> Option<Vec<u32>> {
     let thresholds = block.texts(key).unwrap_or_default();
     let mut at_percent = Vec::new();
     for threshold in &thresholds {
-        match threshold.trim_end_matches('%').trim().parse::<u32>() {
+        match typed::percentage(threshold).0.parse::<u32>() {
             Ok(percent @ 1..=1_000) => at_percent.push(percent),
             _ => block.problem(key, format!("`{threshold}` is not a percentage from 1 to 1000")),
         }

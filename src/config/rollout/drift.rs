@@ -1,6 +1,7 @@
 //! The pool settings for replacing machines that differ from the configuration.
 
 use navarch_proto::fleet::{DriftPolicy, PoolSpec};
+use navarch_util::typed;
 
 use crate::{
     key::{
@@ -27,10 +28,10 @@ impl Amount {
     ///
     /// Returns an error message that quotes the input and lists the valid forms.
     pub fn parse(text: &str) -> Result<Option<Self>, String> {
-        let amount = match text.trim().strip_suffix('%') {
+        let amount = match typed::percentage(text) {
             _ if text.is_empty() => return Ok(None),
-            Some(number) => number.trim().parse().ok().filter(|n| *n <= 100).map(Self::Percent),
-            None => text.trim().parse().ok().map(Self::Nodes),
+            (number, true) => number.parse().ok().filter(|n| *n <= 100).map(Self::Percent),
+            (number, false) => number.parse().ok().map(Self::Nodes),
         };
         amount.map(Some).ok_or_else(|| {
             format!("`{text}` is neither a whole number such as 4 nor a percentage from 0% to 100%")
