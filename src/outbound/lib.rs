@@ -29,6 +29,8 @@ pub enum Trust {
     Plaintext,
     /// Trusts the system's CAs.
     System,
+    /// Trusts the system's CAs, and presents a client certificate, given with its key in PEM format.
+    SystemMutual(Vec<u8>),
     /// Trusts only these CAs.
     Only(RootCertStore),
     /// Trusts only these CAs, and presents a client certificate.
@@ -72,6 +74,11 @@ pub fn client_through(caller: &str, trust: Trust, proxy: &str) -> Result<Client,
         "" => builder(caller),
         proxy => builder(caller).proxy(Proxy::all(proxy).map_err(|error| causes(&error))?),
     };
+    // With the system's CAs, reqwest uses the process-wide crypto provider. If one is already
+    // installed, this call fails and keeps it.
+    if matches!(trust, Trust::System | Trust::SystemMutual(_)) {
+        let _ = ring::default_provider().install_default();
+    }
     let builder = match trust {
         Trust::Pinned(fingerprint) => builder.tls_backend_preconfigured(pinned::tls(fingerprint)?),
         Trust::Plaintext => builder.tls_backend_preconfigured(tls(RootCertStore::empty(), None)?),
@@ -79,11 +86,9 @@ pub fn client_through(caller: &str, trust: Trust, proxy: &str) -> Result<Client,
         Trust::Mutual(ca_roots, identity) => {
             builder.tls_backend_preconfigured(tls(ca_roots, Some(identity))?)
         }
-        Trust::System => {
-            // Reqwest uses the process-wide crypto provider. If one is already installed, this call
-            // fails and keeps it.
-            let _ = ring::default_provider().install_default();
-            builder
+        Trust::System => builder,
+        Trust::SystemMutual(pem) => {
+            builder.identity(reqwest::Identity::from_pem(&pem).map_err(|error| causes(&error))?)
         }
     };
     builder.build().map_err(|error| causes(&error))

@@ -1,21 +1,13 @@
-use std::{
-    collections::BTreeMap,
-    path::{Path, PathBuf},
-};
+use std::path::{Path, PathBuf};
 
-use base64::{Engine as _, engine::general_purpose::STANDARD};
 use navarch_host::{Clock, Environment, FileLimit};
 use rustls::{
     RootCertStore,
     pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject as _},
 };
-use secrecy::{ExposeSecret as _, SecretString};
-use serde::Deserialize;
-use serde_json::{Value, json};
+use secrecy::SecretString;
 
-use super::{
-    Credential, CredentialProgram, IgnoredKeys, check_client_certificate, unsupported_key,
-};
+use super::{Credential, CredentialProgram, IgnoredKeys, Kubeconfig};
 use crate::{Identity, Trust};
 
 /// The service account files mounted in every Pod. Source: "Accessing the Kubernetes API from a
@@ -110,69 +102,6 @@ fn plugin_failed(program: &CredentialProgram, why: &str) -> String {
     format!("credential plugin {} failed: {why}", program.name())
 }
 
-/// A kubeconfig file. Source: "kubeconfig (v1)", Kubernetes reference.
-#[derive(Deserialize)]
-#[serde(rename_all = "kebab-case")]
-struct KubeConfig {
-    #[serde(default)]
-    current_context: String,
-    contexts: Vec<Named<Context>>,
-    clusters: Vec<Named<Cluster>>,
-    users: Vec<Named<User>>,
-}
-
-#[derive(Deserialize)]
-struct Named<T> {
-    name: String,
-    #[serde(alias = "context", alias = "cluster", alias = "user")]
-    value: T,
-}
-
-#[derive(Deserialize)]
-struct Context {
-    cluster: String,
-    user: String,
-    #[serde(default)]
-    namespace: String,
-    #[serde(flatten)]
-    other: BTreeMap<String, Value>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "kebab-case")]
-struct Cluster {
-    server: String,
-    #[serde(default)]
-    certificate_authority: Option<PathBuf>,
-    #[serde(default)]
-    certificate_authority_data: Option<String>,
-    #[serde(default)]
-    insecure_skip_tls_verify: bool,
-    #[serde(flatten)]
-    other: BTreeMap<String, Value>,
-}
-
-#[derive(Deserialize)]
-#[serde(rename_all = "kebab-case")]
-struct User {
-    #[serde(default)]
-    token: Option<SecretString>,
-    #[serde(default, rename = "tokenFile")]
-    token_file: Option<PathBuf>,
-    #[serde(default)]
-    client_certificate: Option<PathBuf>,
-    #[serde(default)]
-    client_certificate_data: Option<String>,
-    #[serde(default)]
-    client_key: Option<PathBuf>,
-    #[serde(default)]
-    client_key_data: Option<SecretString>,
-    #[serde(default)]
-    exec: Option<CredentialProgram>,
-    #[serde(flatten)]
-    other: BTreeMap<String, Value>,
-}
-
 impl Access {
     /// Loads the in-cluster configuration of the Pod that this replica runs in.
     pub fn of_pod(environment: &Environment) -> Result<Self, String> {
@@ -203,85 +132,22 @@ impl Access {
     }
 
     fn load(path: &Path, context: &str, ignored: &mut IgnoredKeys) -> Result<Self, String> {
-        let text =
-            read(path).map_err(|why| format!("{why}; every replica needs this kubeconfig"))?;
-        let text = String::from_utf8_lossy(&text);
-        // The parser's error is dropped because it may quote a line that contains a token.
-        let config: KubeConfig = serde_saphyr::from_str(&text).map_err(|_| {
-            format!(
-                "{} is not a valid kubeconfig; check it with `kubectl config view`",
-                path.display()
-            )
-        })?;
-        let name = if context.is_empty() { &config.current_context } else { context };
-        let context = find(config.contexts, "context", name)?;
-        let cluster = find(config.clusters, "cluster", &context.cluster)?;
-        let user = find(config.users, "user", &context.user)?;
-        // Relative paths are resolved against the kubeconfig's directory.
-        let folder = path.parent().unwrap_or(Path::new("."));
-        ignored.add_all("context", &context.other);
-        ignored.add_all("cluster", &cluster.other);
-        ignored.add_all("user", &user.other);
-        let trust = trust(&cluster, &user, folder)?;
-        let program = user
-            .exec
-            .map(|exec| exec.within(folder).for_cluster(cluster_info(&cluster, folder), ignored));
-        let file = user.token_file.map(|file| folder.join(file));
-        let token = Token::select(user.token, file, program);
-        if matches!((&token, &trust), (Token::None, Trust::System | Trust::Only(_))) {
-            return Err(format!(
-                "user {} has neither a token nor a certificate; make a token with `kubectl create token`",
-                context.user
-            ));
-        }
-        Ok(Self { server: cluster.server, trust, token, namespace: context.namespace })
+        let Kubeconfig { server, namespace, ca, identity: pem, token, optional, .. } =
+            Kubeconfig::load(path, context, ignored)?;
+        optional.ignore(ignored);
+        let trust = match (ca, pem) {
+            _ if server.starts_with("http://") => Trust::Plaintext,
+            (None, None) => Trust::System,
+            (None, Some((certificate, key))) => {
+                Trust::SystemMutual([certificate, key].join(&b'\n'))
+            }
+            (Some(ca), None) => Trust::Only(ca_roots(&ca)?),
+            (Some(ca), Some((certificate, key))) => {
+                Trust::Mutual(ca_roots(&ca)?, identity(&certificate, &key)?)
+            }
+        };
+        Ok(Self { server, trust, token, namespace })
     }
-}
-
-/// Returns the cluster information to pass to a credential plugin. Source: "Client Authentication
-/// (v1)", Kubernetes reference.
-fn cluster_info(cluster: &Cluster, folder: &Path) -> Value {
-    let file =
-        || FileLimit::DEFAULT.read(folder.join(cluster.certificate_authority.as_ref()?)).ok();
-    let ca = cluster.certificate_authority_data.clone().or_else(|| Some(STANDARD.encode(file()?)));
-    let extensions = cluster.other.get("extensions").and_then(Value::as_array);
-    let mut extensions = extensions.into_iter().flatten();
-    let config = extensions.find(|one| one["name"] == "client.authentication.k8s.io/exec");
-    let config = config.map(|one| &one["extension"]);
-    json!({ "server": cluster.server, "certificate-authority-data": ca, "config": config })
-}
-
-/// Builds the TLS configuration from a kubeconfig's cluster and user.
-fn trust(cluster: &Cluster, user: &User, folder: &Path) -> Result<Trust, String> {
-    let data = |file: &Option<PathBuf>, data: Option<&str>| match (data, file) {
-        (Some(data), _) => STANDARD
-            .decode(data)
-            .map(Some)
-            .map_err(|error| format!("invalid base64 in certificate or key data: {error}")),
-        (None, Some(file)) => read(&folder.join(file)).map(Some),
-        (None, None) => Ok(None),
-    };
-    if cluster.insecure_skip_tls_verify {
-        return Err(unsupported_key("cluster", "insecure-skip-tls-verify"));
-    }
-    let ca_pem =
-        data(&cluster.certificate_authority, cluster.certificate_authority_data.as_deref())?;
-    let certificate = data(&user.client_certificate, user.client_certificate_data.as_deref())?;
-    let key = data(&user.client_key, user.client_key_data.as_ref().map(|key| key.expose_secret()))?;
-    match (ca_pem, certificate.zip(key)) {
-        _ if cluster.server.starts_with("http://") => Ok(Trust::Plaintext),
-        (None, None) => Ok(Trust::System),
-        (Some(ca_pem), None) => Ok(Trust::Only(ca_roots(&ca_pem)?)),
-        (Some(ca_pem), Some((certificate, key))) => {
-            Ok(Trust::Mutual(ca_roots(&ca_pem)?, identity(&certificate, &key)?))
-        }
-        (None, Some(_)) => Err("the cluster has no certificate-authority".to_owned()),
-    }
-}
-
-fn find<T>(entries: Vec<Named<T>>, what: &str, name: &str) -> Result<T, String> {
-    let found = entries.into_iter().find(|entry| entry.name == name);
-    found.map(|entry| entry.value).ok_or_else(|| format!("the kubeconfig has no {what} {name:?}"))
 }
 
 fn read(path: &Path) -> Result<Vec<u8>, String> {
@@ -303,7 +169,6 @@ fn ca_roots(pem: &[u8]) -> Result<RootCertStore, String> {
 }
 
 fn identity(certificate: &[u8], key: &[u8]) -> Result<Identity, String> {
-    check_client_certificate(certificate)?;
     let chain = CertificateDer::pem_slice_iter(certificate).collect::<Result<_, _>>();
     let chain = chain.map_err(|error| format!("invalid client certificate: {error}"))?;
     let key = PrivateKeyDer::from_pem_slice(key);
@@ -312,6 +177,8 @@ fn identity(certificate: &[u8], key: &[u8]) -> Result<Identity, String> {
 
 #[cfg(test)]
 mod tests {
+    use secrecy::ExposeSecret as _;
+
     use super::*;
 
     const CONFIG: &str = "

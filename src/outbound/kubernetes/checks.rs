@@ -2,7 +2,6 @@ use rustls::{
     pki_types::{CertificateDer, pem::PemObject as _},
     server::ParsedCertificate,
 };
-use serde_json::Value;
 
 /// The maximum number of characters of a kubeconfig key that a message quotes.
 const KEY_LIMIT: usize = 32;
@@ -16,7 +15,7 @@ pub(super) fn quotable(key: &str) -> String {
 }
 
 /// Returns the error message for an unsupported key without which Navarch cannot connect.
-pub fn unsupported_key(section: &str, key: &str) -> String {
+pub(super) fn unsupported_key(section: &str, key: &str) -> String {
     let key = quotable(key);
     let remedy = match key.as_str() {
         "insecure-skip-tls-verify" => "set certificate-authority for the cluster instead",
@@ -28,18 +27,12 @@ pub fn unsupported_key(section: &str, key: &str) -> String {
     format!("{key} is not supported in the kubeconfig's {section}; {remedy}")
 }
 
-/// Parses a kubeconfig without checking its keys. The parser's error is dropped, because it may
-/// quote a line that contains a token.
-pub fn parse_untyped(text: &[u8]) -> Option<Value> {
-    serde_saphyr::from_str(&String::from_utf8_lossy(text)).ok()
-}
-
 /// Checks that the first certificate in `pem` can be used as a client certificate.
 ///
 /// # Errors
 ///
 /// Returns a message with the remedy if it cannot.
-pub fn check_client_certificate(pem: &[u8]) -> Result<(), String> {
+pub(super) fn check_client_certificate(pem: &[u8]) -> Result<(), String> {
     let problem = match CertificateDer::from_pem_slice(pem) {
         Err(_) => "is not in PEM format",
         Ok(certificate) => match ParsedCertificate::try_from(&certificate) {

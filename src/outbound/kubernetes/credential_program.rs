@@ -13,7 +13,7 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 use tokio::{process::Command, sync::Mutex};
 
-use super::{IgnoredKeys, check_client_certificate};
+use super::{IgnoredKeys, checks::check_client_certificate};
 use crate::quote;
 
 /// The credential plugin's timeout.

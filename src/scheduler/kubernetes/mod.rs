@@ -62,7 +62,6 @@ mod hold;
 mod kubeconfig;
 #[cfg(test)]
 mod kubeconfig_test;
-mod lenient_kubeconfig;
 #[cfg(test)]
 mod mock_server;
 mod names;
