@@ -5,13 +5,13 @@ use std::{
     collections::BTreeMap,
     io,
     net::{IpAddr, SocketAddr, ToSocketAddrs as _},
-    sync::{Arc, Mutex},
+    sync::Arc,
     time::Duration,
 };
 
 use tokio::sync::watch;
 
-use crate::{Clock, lock};
+use crate::{Clock, Mutex};
 
 /// How long a caller waits for a new answer before it uses the previous one, as in RFC 8767. This
 /// leaves most of a connection's timeout of one second.
@@ -31,7 +31,7 @@ pub(crate) async fn resolve(host: String, port: u16) -> io::Result<Vec<SocketAdd
         return Ok(vec![SocketAddr::new(address, port)]);
     }
     let name = {
-        let mut names = lock(&NAMES);
+        let mut names = NAMES.lock();
         if names.len() >= MAX_NAMES {
             names.clear();
         }
@@ -47,8 +47,8 @@ pub(crate) async fn resolve(host: String, port: u16) -> io::Result<Vec<SocketAdd
 
 /// Returns whether the first lookup of `host` is running.
 pub(crate) fn is_resolving(host: &str) -> bool {
-    lock(&NAMES).get(host).is_some_and(|name| {
-        let state = lock(&name.0);
+    NAMES.lock().get(host).is_some_and(|name| {
+        let state = name.0.lock();
         state.running.is_some() && state.previous.is_none()
     })
 }
@@ -68,7 +68,7 @@ impl Name {
         &self,
         look_up: impl FnOnce() -> io::Result<Addresses> + Send + 'static,
     ) -> io::Result<Addresses> {
-        let previous = lock(&self.0).previous.clone();
+        let previous = self.0.lock().previous.clone();
         let answer = answer_of(self.start(look_up));
         let answer = match previous {
             Some(previous) => Clock::system().timeout(PATIENCE, answer).await.unwrap_or(previous),
@@ -80,7 +80,7 @@ impl Name {
     /// Starts a lookup, unless one is running. A lookup cannot be canceled, so retries would
     /// otherwise pile up at a name server that is already slow.
     fn start(&self, look_up: impl FnOnce() -> io::Result<Addresses> + Send + 'static) -> Lookup {
-        let mut state = lock(&self.0);
+        let mut state = self.0.lock();
         // A runtime that shuts down drops the lookups that have not begun.
         if let Some(running) = state.running.as_ref().filter(|one| one.has_changed().is_ok()) {
             return running.clone();
@@ -88,7 +88,7 @@ impl Name {
         let (name, (sender, lookup)) = (self.clone(), watch::channel(None));
         tokio::task::spawn_blocking(move || {
             let answer = look_up().map_err(Arc::new);
-            let mut state = lock(&name.0);
+            let mut state = name.0.lock();
             state.running = None;
             if answer.is_ok() || !matches!(state.previous, Some(Ok(_))) {
                 state.previous = Some(answer.clone());

@@ -2,7 +2,7 @@ use std::{
     io,
     pin::pin,
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
     task::{Context, Poll, Waker},
@@ -15,7 +15,7 @@ use navarch_api::LocalApi;
 use navarch_cluster::{ApplyFault, InstallError, StateMachine, StateSnapshot};
 use navarch_controllers::{ControllerParts, Notifiers, Providers};
 use navarch_fleet::FleetState;
-use navarch_host::{Clock, FakeClock, SharedRng, Spawner, TaskHandle};
+use navarch_host::{Clock, FakeClock, Mutex, SharedRng, Spawner, TaskHandle};
 use navarch_notify::NotificationTargets;
 use navarch_proto::fleet::{
     ApplyFleetSpec, BeginAdoption, OpenSession, SetLevel, TerminateInstance, proposal::Kind,
@@ -31,7 +31,7 @@ use super::{
     error::SwarmError,
     setup::Setup,
     time::{MINUTE, START},
-    world::{SharedWorld, lock},
+    world::SharedWorld,
 };
 use crate::replica::Replica;
 
@@ -111,7 +111,7 @@ impl ControlPlane {
 
     /// Returns the Raft log from its first entry up to the first restore of a snapshot.
     pub(crate) fn take_entries(&self) -> Vec<Bytes> {
-        std::mem::take(&mut lock(&self.machine.entries))
+        std::mem::take(&mut self.machine.entries.lock())
     }
 
     pub(crate) fn raise_level(&self, level: u32) -> Result<(), SwarmError> {
@@ -257,21 +257,21 @@ struct SharedMachine {
 impl StateMachine for SharedMachine {
     fn apply(&mut self, index: u64, payload: &[u8]) -> Result<Bytes, ApplyFault> {
         if !self.is_restored.load(Ordering::Relaxed) {
-            lock(&self.entries).push(Bytes::copy_from_slice(payload));
+            self.entries.lock().push(Bytes::copy_from_slice(payload));
         }
-        lock(&self.machine).apply(index, payload)
+        self.machine.lock().apply(index, payload)
     }
 
     fn batch_applied(&mut self, last_index: u64) {
-        lock(&self.machine).batch_applied(last_index);
+        self.machine.lock().batch_applied(last_index);
     }
 
     fn image(&self) -> Box<dyn StateSnapshot> {
-        lock(&self.machine).image()
+        self.machine.lock().image()
     }
 
     fn install(&mut self, last_index: u64, reader: &mut dyn io::Read) -> Result<(), InstallError> {
         self.is_restored.store(true, Ordering::Relaxed);
-        lock(&self.machine).install(last_index, reader)
+        self.machine.lock().install(last_index, reader)
     }
 }

@@ -13,7 +13,6 @@ use std::sync::{Arc, MutexGuard};
 
 use navarch_fleet::{FleetState, RolloutId};
 use navarch_host::Mutex;
-pub(crate) use navarch_host::lock;
 use navarch_proto::api::NodeStatus;
 
 pub(crate) use self::{
