@@ -156,7 +156,7 @@ async fn start_here(
         context: Arc::clone(&context),
         storage,
         plans,
-        state_machine: std::sync::Mutex::new(Some(parts.state_machine)),
+        state_machine: navarch_host::Mutex::new(Some(parts.state_machine)),
         fatal: parts.fatal,
         membership: Arc::clone(&services.membership),
         proposer: Arc::clone(&services.proposer),

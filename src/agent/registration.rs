@@ -256,7 +256,7 @@ async fn request(shared: &Shared, registered: &Registered) -> RegisterNodeReques
         labels.insert(UNREAD_GPUS_LABEL.to_owned(), count.to_string());
     }
     if let Some(reason) = registered.repair_wait.as_ref().filter(|_| labels.len() < MAX_LABELS) {
-        labels.insert(REPAIR_WAIT_LABEL.to_owned(), truncated(&reason, 200).to_owned());
+        labels.insert(REPAIR_WAIT_LABEL.to_owned(), truncated(reason, 200).to_owned());
     }
     let facts = System::new(config.proc_dir.clone()).facts();
     let internal_ip = match shared.client().endpoints().first() {

@@ -149,11 +149,11 @@ mod tests {
             let (clock, seen) = (clock.clone(), Arc::clone(&seen));
             tokio::spawn(async move {
                 clock.sleep(Duration::from_secs(seconds)).await;
-                seen.lock().unwrap().push((seconds, clock.wall_ms()));
+                seen.lock().push((seconds, clock.wall_ms()));
             });
         }
         fake.advance(Duration::from_secs(10)).await;
-        assert_eq!(*seen.lock().unwrap(), [(1, 2_000), (2, 3_000), (3, 4_000)]);
+        assert_eq!(*seen.lock(), [(1, 2_000), (2, 3_000), (3, 4_000)]);
         assert_eq!(clock.wall_ms(), 11_000);
     }
 
@@ -166,10 +166,10 @@ mod tests {
         tokio::spawn(async move {
             loop {
                 clock.sleep(Duration::from_secs(1)).await;
-                *counter.lock().unwrap() += 1;
+                *counter.lock() += 1;
             }
         });
         fake.advance(Duration::from_secs(3_600)).await;
-        assert_eq!(*count.lock().unwrap(), 3_600);
+        assert_eq!(*count.lock(), 3_600);
     }
 }

@@ -10,14 +10,11 @@ mod grants;
 mod identity_test;
 mod signature;
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, Mutex},
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use navarch_config::SecretRules;
-use navarch_host::{Clock, Environment};
+use navarch_host::{Clock, Environment, Mutex};
 use navarch_proto::{api::SignInRequest, fleet::Issuer};
 use tonic::Status;
 

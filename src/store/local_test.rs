@@ -16,7 +16,7 @@ impl StateMachine for Register {
             return Err(ApplyFault::new("unknown"));
         }
         let payload = Bytes::copy_from_slice(payload);
-        self.0.lock().unwrap().push((index, payload.clone()));
+        self.0.lock().push((index, payload.clone()));
         Ok(payload)
     }
 
@@ -57,7 +57,7 @@ impl Fixture {
     }
 
     fn applied(&self) -> Vec<String> {
-        let applied = self.applied.lock().unwrap();
+        let applied = self.applied.lock();
         applied.iter().map(|(_, text)| String::from_utf8_lossy(text).into_owned()).collect()
     }
 }

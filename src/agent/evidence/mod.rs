@@ -18,14 +18,10 @@ mod summary;
 mod upload;
 mod vendor_report;
 
-use std::{
-    io,
-    sync::{Arc, Mutex},
-    time::Duration,
-};
+use std::{io, sync::Arc, time::Duration};
 
 use navarch_fleet::EVIDENCE_UPLOAD;
-use navarch_host::{Instant, Spawner};
+use navarch_host::{Instant, Mutex, Spawner};
 use navarch_proto::api::{EvidenceRequest, GpuMetrics};
 use tokio::sync::Notify;
 

@@ -21,7 +21,7 @@ pub(super) fn summary(lines: &[String], readings: Vec<String>) -> String {
     chosen.sort();
     let excerpt = chosen.into_iter().map(|(at, _)| {
         let line = one_line(&process_names::remove(&lines[at]));
-        truncated(line, MAX_LINE_BYTES).to_owned()
+        truncated(&line, MAX_LINE_BYTES).to_owned()
     });
     excerpt.chain(readings).collect::<Vec<_>>().join("\n")
 }

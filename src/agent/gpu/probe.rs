@@ -214,7 +214,7 @@ mod tests {
         }
 
         fn describe(&self) -> Result<Vec<GpuInfo>, GpuError> {
-            let _ = self.0.lock().unwrap().recv();
+            let _ = self.0.lock().recv();
             Ok(vec![GpuInfo::default()])
         }
 

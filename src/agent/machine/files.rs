@@ -188,7 +188,8 @@ impl Files {
     /// Reads a file and converts its text with `parse`.
     pub(super) fn parsed<T>(&mut self, path: &Path, parse: fn(&str) -> Option<T>) -> Reading<T> {
         let text = self.text(path)?;
-        parse(&text).ok_or_else(|| Unread::Failed(format!("it contains {:?}", truncated(text, 40))))
+        parse(&text)
+            .ok_or_else(|| Unread::Failed(format!("it contains {:?}", truncated(&text, 40))))
     }
 
     pub(super) fn number(&mut self, path: &Path) -> Reading<u64> {

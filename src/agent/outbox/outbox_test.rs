@@ -236,7 +236,7 @@ impl Spawner for Idle {
     }
 
     fn thread(&self, _: &str, body: Box<dyn FnOnce() + Send>) -> io::Result<()> {
-        self.0.lock().unwrap().push(body);
+        self.0.lock().push(body);
         Ok(())
     }
 
@@ -261,7 +261,7 @@ async fn outbox_returns_different_errors_for_full_queue_and_stopped_writer() {
         other => panic!("{other:?}"),
     }
     assert!(!outbox.has_ended());
-    spawner.0.lock().unwrap().clear();
+    spawner.0.lock().clear();
     assert!(matches!(outbox.try_add(by_driver(vec![xid("b")])), Err(NotAdded::Ended)));
     assert!(matches!(outbox.add_from_log(Vec::new(), position(1)), Err(NotAdded::Ended)));
     assert!(outbox.has_ended());

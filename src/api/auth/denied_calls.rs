@@ -103,7 +103,7 @@ mod tests {
             failures.note(Some(IpAddr::from([0, 0, 0, 7])));
         }
         failures.note(None);
-        let counts = failures.0.into_inner().unwrap();
+        let counts = failures.0.into_inner();
         assert_eq!(counts.by_address.len(), MAX_ADDRESSES);
         let summary = counts.summary();
         assert!(

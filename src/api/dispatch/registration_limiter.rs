@@ -79,6 +79,6 @@ mod tests {
         let limiter = RegistrationLimiter::default();
         let longest = (0..300_000).map(|node: u32| limiter.turn(&node.to_string(), now, 100)).max();
         assert_eq!(longest, Some(MAX_DELAY));
-        assert_eq!(limiter.0.lock().unwrap().assigned.len(), MAX_TRACKED);
+        assert_eq!(limiter.0.lock().assigned.len(), MAX_TRACKED);
     }
 }

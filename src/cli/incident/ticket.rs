@@ -150,7 +150,7 @@ impl Ticket {
         let incident = &self.0;
         let identifiers = self.host_identifiers();
         let identifiers: Map<_, _> =
-            identifiers.map(|(name, value)| (one_line(&name), json!(value))).collect();
+            identifiers.map(|(name, value)| (one_line(name), json!(value))).collect();
         json!({
             "id": self.resource(),
             "node_id": incident.node_id,

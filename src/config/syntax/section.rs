@@ -1,6 +1,6 @@
 use std::ops::Range;
 
-use navarch_util::{excerpt, is_invisible};
+use navarch_util::excerpt;
 
 use super::{
     document::{Entry, Kind, Node, Value},

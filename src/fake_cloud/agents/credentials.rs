@@ -53,7 +53,7 @@ mod tests {
             .learn("m", r#"{"content": "A=\"b\"\nNAVARCH_AGENT_TOKEN=\"nvj_ab_i-1\"\nB=c"}"#);
         credentials.learn("n", "NAVARCH_AGENT_TOKEN=nvj_cd_i-2\n");
         credentials.learn("o", "#!/bin/sh\n");
-        let tokens = credentials.0.lock().unwrap();
+        let tokens = credentials.0.lock();
         assert_eq!(tokens["m"].expose_secret(), "nvj_ab_i-1");
         assert_eq!(tokens["n"].expose_secret(), "nvj_cd_i-2");
         assert!(!tokens.contains_key("o"));

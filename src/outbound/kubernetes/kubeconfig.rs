@@ -138,8 +138,11 @@ fn pem(
     pem.map(Some)
 }
 
+/// A client certificate and its key, in PEM format.
+type KeyPair = (Vec<u8>, Vec<u8>);
+
 /// Returns the client certificate and its key. One without the other counts as an unsupported key.
-fn identity(user: &mut User, folder: &Path) -> Result<Option<(Vec<u8>, Vec<u8>)>, String> {
+fn identity(user: &mut User, folder: &Path) -> Result<Option<KeyPair>, String> {
     let key_data = user.client_key_data.as_ref().map(SecretString::expose_secret);
     let sources = [
         (

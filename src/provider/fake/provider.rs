@@ -185,7 +185,7 @@ mod tests {
         fn boot(&self, machine: &Machine) -> AgentHandle {
             let stop = CancellationToken::new();
             let entry = (machine.id.clone(), machine.state, stop.clone());
-            self.0.lock().unwrap().push(entry);
+            self.0.lock().push(entry);
             AgentHandle::new(stop)
         }
     }
@@ -211,12 +211,12 @@ mod tests {
         assert_eq!(provider.order(&order("a"), 8).await.unwrap(), kept);
         assert_eq!(kept.state, MachineState::Provisioning);
         time.advance(Duration::from_millis(1_999)).await;
-        assert_eq!(booted.0.lock().unwrap().len(), 0);
+        assert_eq!(booted.0.lock().len(), 0);
         let ended = provider.terminate(&terminated.id, 7).await.unwrap();
         assert_eq!(ended, Termination::Accepted);
         time.advance(Duration::from_millis(1)).await;
         {
-            let booted = booted.0.lock().unwrap();
+            let booted = booted.0.lock();
             let (id, state, stop) = &booted[0];
             assert_eq!((booted.len(), id, *state), (1, &kept.id, MachineState::Running));
             assert!(!stop.is_cancelled());
@@ -226,6 +226,6 @@ mod tests {
         assert_eq!(ended, Termination::Gone);
         assert_eq!(provider.terminate("m-0", 7).await.unwrap(), Termination::NeverExisted);
         drop(provider);
-        assert!(booted.0.lock().unwrap()[0].2.is_cancelled());
+        assert!(booted.0.lock()[0].2.is_cancelled());
     }
 }

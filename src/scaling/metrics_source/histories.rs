@@ -63,6 +63,6 @@ mod tests {
         for number in 0..2 * MAX_POOLS {
             record(&number.to_string(), 1_000_000 + 1_000 * number as u64, 0);
         }
-        assert!(histories.0.lock().unwrap().len() <= MAX_POOLS + 1);
+        assert!(histories.0.lock().len() <= MAX_POOLS + 1);
     }
 }

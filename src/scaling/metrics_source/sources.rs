@@ -176,7 +176,7 @@ impl<T> ValueSearch<T> {
         match metric {
             MetricValue::NotTold => false,
             MetricValue::Missing(why) => {
-                let why = truncated(why, MAX_REASON_BYTES);
+                let why = truncated(&why, MAX_REASON_BYTES);
                 self.missing.push(format!("{source}: {why}"));
                 false
             }

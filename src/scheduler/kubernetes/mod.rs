@@ -86,7 +86,7 @@ mod watch;
 use std::{
     collections::BTreeMap,
     sync::{
-        Arc, Mutex,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
@@ -94,6 +94,7 @@ use std::{
 
 use async_trait::async_trait;
 use http::StatusCode;
+use navarch_host::Mutex;
 use navarch_proto::fleet::HandOver;
 use serde_json::json;
 

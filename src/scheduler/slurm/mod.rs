@@ -44,13 +44,10 @@ mod resources;
 mod restarts;
 mod resumptions;
 
-use std::{
-    collections::{HashMap, HashSet},
-    sync::Mutex,
-};
+use std::collections::{HashMap, HashSet};
 
 use async_trait::async_trait;
-use navarch_host::Clock;
+use navarch_host::{Clock, Mutex};
 use reqwest::Method;
 use serde_json::json;
 

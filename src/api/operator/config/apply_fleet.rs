@@ -70,8 +70,7 @@ async fn attempt(
     let present = fleet.spec().map_or_else(FleetSpec::default, |spec| FleetSpec::clone(spec));
     let (mut wanted, mut warnings) = wanted(request, fleet, &present)?;
     config_access::restore_secrets(&present, &mut wanted)?;
-    let doubt = check_policy(&mut wanted, fleet.level())?;
-    warnings.extend(doubt.filter(|_| request.pools.is_empty()));
+    warnings.extend(check_policy(&mut wanted, fleet.level())?.filter(|_| request.pools.is_empty()));
     if !scope.is_all() {
         pool_operator::check(&present, &wanted)?;
     }
