@@ -26,7 +26,10 @@ pub(crate) fn forgiving(command: Command) -> Command {
 fn forgiving_argument(argument: Arg) -> Arg {
     let (id, parser) = (argument.get_id().as_str(), argument.get_value_parser());
     let choices: Vec<_> = parser.possible_values().into_iter().flatten().collect();
-    if !choices.is_empty() && argument.get_action().takes_values() {
+    if !argument.get_action().takes_values() {
+        return argument;
+    }
+    if !choices.is_empty() {
         return match parser.type_id() == TypeId::of::<String>() {
             true => argument.value_parser(Keyword(PossibleValuesParser::new(choices))),
             false => argument.ignore_case(true),
@@ -123,7 +126,7 @@ mod tests {
                 "events|--kind|NODE_LOST|--since|2026-12-01",
                 "events|--kind|node-lost|--since|2026-12-01T00:00:00Z",
             ),
-            ("breaker|reset|Pool|a", "breaker|reset|pool|a"),
+            ("breaker|reset|Pool|a|--reason|x", "breaker|reset|pool|a|--reason|x"),
             (
                 "rollout|start|--pool|a|--action|Reset_GPU",
                 "rollout|start|--pool|a|--action|reset-gpu",
