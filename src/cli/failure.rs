@@ -85,8 +85,11 @@ impl Failure {
     }
 
     /// Creates a failure for an invalid file. `cause` supplies the message and the source
-    /// locations.
+    /// locations. Lines that a terminal cannot show as they are get their numbers instead.
     pub(crate) fn invalid_file(cause: impl Diagnostic + Send + Sync + 'static) -> Self {
+        if let Some(places) = unquotable_places(&cause) {
+            return Self::usage(format!("{cause}\n{places}"));
+        }
         let mut failure = Self::usage(cause.to_string());
         failure.cause = Some(Box::new(cause));
         failure
@@ -152,6 +155,25 @@ impl Failure {
         }
         code
     }
+}
+
+/// Lists the places that an error points to, if the lines around one of them are very long or have
+/// unprintable characters.
+fn unquotable_places(cause: &dyn Diagnostic) -> Option<String> {
+    let (source, labels) = (cause.source_code()?, cause.labels()?.collect::<Vec<_>>());
+    let is_unquotable = |label: &LabeledSpan| {
+        source.read_span(label.inner(), 1, 1).is_ok_and(|span| {
+            let text = String::from_utf8_lossy(span.data());
+            text.lines().any(|line| readable(line) != line)
+        })
+    };
+    let place = |label: &LabeledSpan| {
+        let span = source.read_span(label.inner(), 0, 0).ok()?;
+        let what = label.label().map(|text| format!(": {text}")).unwrap_or_default();
+        Some(format!("line {}, column {}{what}", span.line() + 1, span.column() + 1))
+    };
+    let places = || labels.iter().filter_map(place).collect::<Vec<_>>().join("\n");
+    labels.iter().any(is_unquotable).then(places)
 }
 
 /// Configures error rendering. If stderr is not a terminal, messages are not wrapped, so that they
@@ -314,6 +336,18 @@ mod tests {
             assert_eq!(failure.kind(), kind, "{code:?}");
             let text = failure.to_string();
             assert!(text.contains("read node n-1") && text.contains("no such node"), "{text}");
+        }
+    }
+
+    #[test]
+    fn error_in_a_file_quotes_no_line_that_is_unprintable_or_very_long() {
+        let long = "x".repeat(20_000);
+        for (comment, is_quoted) in [("é", true), ("\u{202e}", false), (&*long, false)] {
+            let text = format!("server:\r\n  adress: a # {comment}\r\n");
+            let error = navarch_config::parse(&text, "navarch.yaml").err().unwrap();
+            let failure = Failure::invalid_file(error);
+            assert_eq!(failure.source_code().is_some(), is_quoted, "{failure}");
+            assert!(is_quoted || failure.to_string().contains("line 2, column 3"), "{failure}");
         }
     }
 

@@ -27,6 +27,9 @@ pub(crate) async fn register_node(
     require_node_id(&request.node_id)?;
     let fleet = call.api.store.view().fleet;
     let known: Option<&Node> = fleet.node(&request.node_id).map(|node| &**node);
+    if known.is_none() {
+        require_printable(&request.node_id)?;
+    }
     require_unique(&call, &fleet, known, &request)?;
     add_instance_identity(&call, &fleet, known, &mut request)?;
     add_instance_location(&fleet, known, &mut request);
@@ -96,6 +99,18 @@ fn require_unique(
         return Err(Status::already_exists(reason));
     }
     Ok(())
+}
+
+/// Checks the ID of a new node. IDs reach schedulers and webhooks unchanged, because they name the node.
+fn require_printable(node_id: &str) -> Result<(), Status> {
+    let Some(character) = node_id.chars().find(|one| navarch_util::is_unprintable(*one)) else {
+        return Ok(());
+    };
+    Err(Status::invalid_argument(format!(
+        "node_id: {:?} contains the unprintable character U+{:04X}; remove it from --node-id",
+        navarch_util::one_line(node_id),
+        u32::from(character)
+    )))
 }
 
 /// Completes the request of a machine that was launched with a join credential.
@@ -300,6 +315,12 @@ mod tests {
             add_instance_location(&fleet, None, &mut request);
             assert_eq!((&*request.region, &*request.zone), (expected, zone), "{node}");
         }
+    }
+
+    #[test]
+    fn id_of_a_new_node_must_be_printable() {
+        assert!(require_printable("gpü-1").is_ok());
+        assert!(require_printable("gpu\u{202e}1").unwrap_err().message().contains("U+202E"));
     }
 
     #[test]

@@ -14,7 +14,7 @@ use super::{
     json::message_value,
     record::Record,
     table::{self, Screen},
-    terminal::{CLEAR, Escapable, escaped},
+    terminal::{CLEAR, Escapable, escaped, has_unprintable_key},
 };
 use crate::failure::Failure;
 
@@ -225,6 +225,10 @@ fn yaml(value: &impl Serialize) -> Result<String, String> {
         return Ok(plain);
     }
     let value = serde_json::to_value(value).map_err(|error| error.to_string())?;
+    // The serializer cannot be made to quote a key. JSON is also YAML, and quotes every key.
+    if has_unprintable_key(&value) {
+        return Ok(format!("{value:#}\n"));
+    }
     serde_saphyr::to_string(&Escapable(&value)).map_err(|error| error.to_string())
 }
 

@@ -44,6 +44,16 @@ impl Write for LogWriter {
     }
 }
 
+pub(super) fn has_unprintable_key(value: &Value) -> bool {
+    match value {
+        Value::Array(items) => items.iter().any(has_unprintable_key),
+        Value::Object(map) => map
+            .iter()
+            .any(|(key, value)| key.contains(is_unprintable) || has_unprintable_key(value)),
+        _ => false,
+    }
+}
+
 /// A value whose texts with unprintable characters get double quotes, the only style of YAML that
 /// has escapes.
 pub(super) struct Escapable<'a>(pub(super) &'a Value);
@@ -51,23 +61,14 @@ pub(super) struct Escapable<'a>(pub(super) &'a Value);
 impl Serialize for Escapable<'_> {
     fn serialize<S: Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
         match self.0 {
-            Value::String(text) => Text(text).serialize(out),
+            Value::String(text) if text.contains(|one| is_unprintable(one) && one != '\n') => {
+                DoubleQuoted(text.as_str()).serialize(out)
+            }
             Value::Array(items) => out.collect_seq(items.iter().map(Escapable)),
             Value::Object(map) => {
-                out.collect_map(map.iter().map(|(key, value)| (Text(key), Escapable(value))))
+                out.collect_map(map.iter().map(|(key, value)| (key, Escapable(value))))
             }
             other => other.serialize(out),
-        }
-    }
-}
-
-struct Text<'a>(&'a str);
-
-impl Serialize for Text<'_> {
-    fn serialize<S: Serializer>(&self, out: S) -> Result<S::Ok, S::Error> {
-        match self.0.contains(|one| is_unprintable(one) && one != '\n') {
-            true => DoubleQuoted(self.0).serialize(out),
-            false => self.0.serialize(out),
         }
     }
 }
@@ -91,15 +92,18 @@ mod tests {
     fn json_and_yaml_escape_every_unprintable_character_and_keep_their_values() {
         for character in ('\0'..='\u{2070}').filter(|one| is_unprintable(*one)) {
             let text = format!("a{character}b");
-            let value = json!({ &text: [&text, format!("two\nlines {text}\n"), "it's \\"] });
-            for format in [Format::Json, Format::Yaml] {
+            let texts = json!([&text, format!("two\nlines {text}\n"), "it's \\"]);
+            for (format, key) in
+                [(Format::Json, &*text), (Format::Yaml, &*text), (Format::Yaml, "a")]
+            {
+                let value = json!({ key: texts });
                 let screen = Screen { width: None, color: false };
                 let mut printer =
                     Printer::new(format, screen, Clock::system(), Box::new(io::sink()));
                 printer.capture();
                 printer.value(&value).unwrap();
                 let printed = printer.take_captured().output;
-                assert!(!printed.replace('\n', "").contains(is_unprintable), "{printed:?}");
+                assert!(!printed.replace(['\n', '\t'], "").contains(is_unprintable), "{printed:?}");
                 assert_eq!(serde_saphyr::from_str::<Value>(&printed).unwrap(), value, "{printed}");
             }
         }
