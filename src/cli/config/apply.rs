@@ -112,8 +112,10 @@ fn print(
     dry_run: bool,
     invocation: &mut Invocation,
 ) -> Result<(), Failure> {
+    let print_notes = || answer.notes.iter().for_each(|note| message(&one_line(note)));
     match invocation.printer.format() {
         Format::Json | Format::Yaml => {
+            print_notes();
             let mut value = message_value("navarch.ApplyFleetResponse", answer)?;
             value["not_applied"] = not_applied.into();
             return invocation.printer.value(&value);
@@ -135,7 +137,7 @@ fn print(
             one.reason
         )));
     }
-    answer.notes.iter().for_each(|note| message(&one_line(note)));
+    print_notes();
     for drift in &answer.drift {
         message(&drift_text(drift, dry_run));
     }
