@@ -1,5 +1,6 @@
-use std::{sync::Arc, time::Duration};
+use std::{pin::Pin, sync::Arc, time::Duration};
 
+use bytes::Bytes;
 use http::HeaderValue;
 use navarch_proto::{api, frame};
 use secrecy::SecretString;
@@ -109,19 +110,34 @@ impl Client {
     ) -> Result<Answer<R::Response>, CallError> {
         let method =
             Method { path: R::PATH, writes: R::WRITES, long_running: R::PATIENT, streaming: false };
-        let body = framed(&request)?;
-        let (index, reply) = Call::new(&self.inner, self.authorization.as_ref(), method, options)?
-            .run(|connection, request| exchange::unary(connection, request, body.clone()))
-            .await?;
-        let endpoint = self.endpoint(index);
-        let reply = accepted(reply, &endpoint)?;
-        let message = frame::decode(reply.body)
-            .map_err(|problem| CallError::BadAnswer { endpoint: Arc::clone(&endpoint), problem })?;
-        Ok(Answer {
-            message,
-            applied_index: metadata::applied_index(&reply.headers),
-            leader: metadata::leader(&reply.headers).map(|leader| self.shared_name(leader)),
-            endpoint,
+        let reply = self.unary(method, framed(&request)?, options).await?;
+        let Answer { message, applied_index, leader, endpoint } = reply;
+        match frame::decode(message) {
+            Ok(message) => Ok(Answer { message, applied_index, leader, endpoint }),
+            Err(problem) => Err(CallError::BadAnswer { endpoint, problem }),
+        }
+    }
+
+    /// Sends an encoded request. This is not generic, so that it is compiled once for all methods.
+    fn unary<'a>(
+        &'a self,
+        method: Method,
+        body: Bytes,
+        options: &'a CallOptions,
+    ) -> Pin<Box<dyn Future<Output = Result<Answer<Bytes>, CallError>> + Send + 'a>> {
+        Box::pin(async move {
+            let call = Call::new(&self.inner, self.authorization.as_ref(), method, options)?;
+            let (index, reply) = call
+                .run(|connection, request| exchange::unary(connection, request, body.clone()))
+                .await?;
+            let endpoint = self.endpoint(index);
+            let reply = accepted(reply, &endpoint)?;
+            Ok(Answer {
+                message: reply.body,
+                applied_index: metadata::applied_index(&reply.headers),
+                leader: metadata::leader(&reply.headers).map(|leader| self.shared_name(leader)),
+                endpoint,
+            })
         })
     }
 
@@ -248,7 +264,7 @@ fn addresses(endpoints: &[String], tls_by_default: bool) -> Result<Vec<Address>,
     endpoints.iter().map(|endpoint| Address::parse(endpoint, tls_by_default)).collect()
 }
 
-fn framed<M: prost::Message>(request: &M) -> Result<bytes::Bytes, CallError> {
+fn framed<M: prost::Message>(request: &M) -> Result<Bytes, CallError> {
     frame::encode(request).map_err(|size| CallError::TooLarge { size, limit: frame::MAX_MESSAGE })
 }
 
