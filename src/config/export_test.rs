@@ -10,7 +10,10 @@ const BASE: &str = "providers: {c: {type: fake}}\n";
 const POOL: &str = "{provider: c, instance_type: t, max_nodes: 2}";
 
 fn fleet(text: &str) -> FleetSpec {
-    parse(text, "fleet.yaml").unwrap_or_else(|error| panic!("{error}")).fleet
+    let mut fleet = parse(text, "fleet.yaml").unwrap_or_else(|error| panic!("{error}")).fleet;
+    // The keys of a single replica are not exported.
+    fleet.settings.iter_mut().for_each(|settings| settings.attachment = None);
+    fleet
 }
 
 fn assert_reads_back(spec: &FleetSpec) {

@@ -186,7 +186,7 @@ mod tests {
             ("30", E::NoUnit),
             ("-5s", E::Negative),
             ("87601h", E::TooLong),
-            ("99999999999999999999999999999999999999999999h", |_| E::TooLong("9".repeat(40))),
+            ("99999999999999999999999999999999999999999999h", E::TooLong),
             ("5us", E::TooShort),
         ] {
             assert_eq!(parse_duration(text), Err(error(text.to_owned())), "{text}");
