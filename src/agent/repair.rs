@@ -1,9 +1,14 @@
 use std::{sync::atomic::Ordering, time::Duration};
 
 use navarch_agent_protocol::idle_wait::{IdleWait, Processes};
-use navarch_agent_protocol::{STOP_REASON, driver_report::DRIVER_GRACE};
+use navarch_agent_protocol::{
+    STOP_REASON,
+    driver_report::DRIVER_GRACE,
+    permit::{self, Check, Permit},
+};
 use navarch_client::{CallOptions, rpc::PollCommands};
 use navarch_fleet::{BY_PROVIDER, RepairAction};
+use navarch_host::Instant;
 use navarch_proto::api::{NodeCommand, NodeCommandType, PollCommandsRequest};
 
 use super::{
@@ -73,7 +78,7 @@ pub(super) async fn after_restart(shared: &Shared, command: &NodeCommand) -> Opt
     })
 }
 
-/// Waits until the GPUs are idle, runs the repair program, and then checks that the GPUs respond.
+/// Runs the repair program if the leader permits it, and then checks that the GPUs respond.
 pub(super) async fn execute(
     shared: &Shared,
     command: &NodeCommand,
@@ -157,12 +162,12 @@ pub(super) fn report_state(shared: &Shared) {
     }
 }
 
-/// Waits until no process uses the GPUs or the command's idle timeout expires, and returns why the
-/// wait ended. Fails with the reason if the command is canceled or stopped.
+/// Returns why the command's program may start now. Fails with the reason for returning the command.
 ///
-/// GPUs whose processes are unknown count as in use, unless the node is known to be drained and
-/// this wait has seen no process. Time spent waiting by an earlier agent process counts toward the
-/// timeout, because the command would otherwise expire and fail.
+/// With a [`Permit`], the agent looks at the GPUs once. Without one, it waits until no process uses
+/// them or the command's idle timeout expires, which includes the time that an earlier agent process
+/// has waited. GPUs whose processes are unknown count as in use, unless the node is known to be
+/// drained and this wait has seen no process.
 pub(super) async fn until_idle(
     shared: &Shared,
     command: &NodeCommand,
@@ -180,17 +185,32 @@ async fn poll_until_idle(
 ) -> Result<&'static str, String> {
     let limit = Duration::from_secs(number(command, "idle_seconds").unwrap_or(0));
     let until = shared.clock.now() + limit.saturating_sub(elapsed);
-    let (id, mut last) = (&command.command_id, Ok(0));
-    while let Some(mut current) = pending(shared, command).await {
-        if let Some(reason) = current.parameters.remove(STOP_REASON) {
+    let (id, mut last, mut slow_look) = (&command.command_id, Ok(0), None);
+    while let Some((mut current, asked_at)) = permitted(shared, command).await {
+        let permit = Permit::of(&current.parameters);
+        if let Some(reason) = current.parameters.remove(STOP_REASON).filter(|_| permit.is_none()) {
             return Err(reason);
         }
-        let processes = shared.probe.processes().await;
+        let age = |at| shared.clock.now().since(at);
+        let processes = match slow_look.take() {
+            Some((processes, at)) if age(at) <= permit::VALID_FOR => processes,
+            _ => shared.probe.processes().await,
+        };
         let seen = match processes {
             Ok(count) => Processes::Listed(count),
             Err(_) if has_no_gpus(shared, command) => Processes::NoGpus,
             Err(_) => Processes::Unknown,
         };
+        match permit.map(|permit| permit.check(age(asked_at), seen)) {
+            Some(Check::Run(why)) => return Ok(why),
+            Some(Check::Return(why)) => return Err(why),
+            // A driver that is slow to answer would outlast every permit, so its answer is kept.
+            Some(Check::Expired) => {
+                slow_look = Some((processes, shared.clock.now()));
+                continue;
+            }
+            None => {}
+        }
         let is_drained = last == Ok(0) && has(command, "drained", "true");
         let wait = IdleWait { is_drained, is_overdue: shared.clock.now() >= until };
         if let Some(why) = wait.end(seen) {
@@ -249,13 +269,20 @@ fn expects_no_driver(shared: &Shared, command: &NodeCommand) -> bool {
 /// command is no longer pending. Returning a node to service cancels its repair, which would
 /// otherwise kill newly started workloads.
 pub(super) async fn pending(shared: &Shared, command: &NodeCommand) -> Option<NodeCommand> {
+    Some(permitted(shared, command).await?.0)
+}
+
+/// Like [`pending`], and also returns when the successful poll began.
+async fn permitted(shared: &Shared, command: &NodeCommand) -> Option<(NodeCommand, Instant)> {
     let (id, mut has_warned) = (&command.command_id, false);
     let options = CallOptions { tries: 1, ..CallOptions::within(PENDING_CHECK_TIMEOUT) };
     loop {
         let request = PollCommandsRequest { node_id: shared.config.node_id.clone() };
+        let asked_at = shared.clock.now();
         match shared.client().call::<PollCommands>(request, &options).await {
             Ok(answer) => {
-                return answer.message.commands.into_iter().find(|one| one.command_id == *id);
+                let mut commands = answer.message.commands.into_iter();
+                return commands.find(|one| one.command_id == *id).map(|one| (one, asked_at));
             }
             Err(error) if error.failure() == navarch_client::Failure::NotFound => return None,
             Err(error) if !std::mem::replace(&mut has_warned, true) => {

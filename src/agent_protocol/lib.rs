@@ -7,6 +7,7 @@ pub mod dcgm;
 pub mod driver_report;
 pub mod idle_wait;
 pub mod machine_checks;
+pub mod permit;
 pub mod process_names;
 
 /// Name of the event metric that holds the ID of an earlier event about the same fault. The health

@@ -108,7 +108,12 @@ impl Replay {
         let applied = self.state.apply(self.index, &envelope.encode_to_vec());
         match applied.map_err(|fault| Error::failed(fault.to_string()))?.outcome.result {
             Some(outcome::Result::Rejection(rejection)) => Err(Error::failed(rejection.message)),
-            _ => Ok(()),
+            Some(outcome::Result::Accepted(accepted)) => {
+                let changed = accepted.changed_nodes.iter().map(String::as_str);
+                let plans = self.state.due_changes(changed, self.state.log_time());
+                plans.into_iter().try_for_each(|plan| self.apply(plan))
+            }
+            None => Ok(()),
         }
     }
 

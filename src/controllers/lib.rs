@@ -173,6 +173,10 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
             Arc::clone(liveness),
             schedulers.clone(),
         ))),
+        Box::new(operation::power::Power {
+            providers: Arc::clone(providers),
+            liveness: Arc::clone(liveness),
+        }),
         Box::new(operation::controller::Operations {
             providers: Arc::clone(providers),
             liveness: Arc::clone(liveness),

@@ -62,11 +62,14 @@ impl FleetState {
     /// Returns when `DropExpired` deletes the record of a lost standalone node, if it ever does.
     pub(crate) fn drop_time(&self, node: &Node) -> Option<LogTime> {
         let Liveness::Lost(loss) = &node.liveness else { return None };
+        let is_notice = |one: &crate::Condition| one.interrupts_at().is_some();
         let is_kept = node.instance_id.is_some()
             // The outage lasts while the scheduler lists the machine as down.
             || self.is_confirmed_down(node)
             || !self.supports(Feature::LostNodeExpiry)
-            || (self.supports(Feature::LastingHolds) && node.must_stay_out());
+            || (self.supports(Feature::LastingHolds) && node.must_stay_out())
+            // The leader drops the notice when it expires.
+            || (self.supports(Feature::LeaderPlans) && node.conditions().iter().any(is_notice));
         (!is_kept).then(|| loss.at.plus_ms(self.settings.retain_terminated_ms))
     }
 }

@@ -351,11 +351,23 @@ pub(crate) struct Context<'a> {
     /// The caller's address, or empty if unknown.
     pub(crate) origin: &'a str,
     events: Vec<FleetEvent>,
+    /// The nodes whose operations the leader has to plan again.
+    changed_nodes: std::collections::BTreeSet<String>,
 }
 
 impl<'a> Context<'a> {
     pub(crate) fn new(index: u64, now: LogTime, actor: &'a str, request_id: &'a str) -> Self {
-        Self { index, now, actor, request_id, token_id: "", origin: "", events: Vec::new() }
+        let (events, changed_nodes) = Default::default();
+        Self { index, now, actor, request_id, token_id: "", origin: "", events, changed_nodes }
+    }
+
+    /// Notes that a fact about the node has changed.
+    pub(crate) fn note_change(&mut self, node: &str) {
+        self.changed_nodes.insert(node.to_owned());
+    }
+
+    pub(crate) fn take_changed_nodes(&mut self) -> Vec<String> {
+        std::mem::take(&mut self.changed_nodes).into_iter().collect()
     }
 
     /// Sets the caller's token id and address.

@@ -18,7 +18,7 @@ use crate::state::FleetState;
 /// The lowest feature level that this build can apply.
 pub const LOWEST_LEVEL: u32 = 0;
 /// The highest feature level that this build can apply, which is the level of its release.
-pub const HIGHEST_LEVEL: u32 = 3;
+pub const HIGHEST_LEVEL: u32 = 4;
 
 /// Returns the feature level that the group needs before `kind` may be proposed.
 ///
@@ -120,6 +120,7 @@ fn kind_level(kind: &Kind) -> u32 {
         | Kind::AnnotateIncident(_)
         | Kind::RecordEvidence(_)
         | Kind::RecordSilence(_) => 3,
+        Kind::ChangeOperations(_) | Kind::WithdrawTermination(_) => 4,
     }
 }
 

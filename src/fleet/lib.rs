@@ -135,6 +135,12 @@ pub use node::{
     model::{INSTANCE_LABEL, Node, POOL_LABEL},
     scheduling_state::{Drain, SchedulingState},
 };
+#[doc(hidden)]
+pub use operation::{
+    command_permit::CommandPermit,
+    decision::{Decision, Obstacle, Wait},
+    remedy::Remedy,
+};
 pub use operation::{
     gate::{Denial, Gate, GateRule, Permit},
     hand_over::ReplaceMethod,

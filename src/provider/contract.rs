@@ -149,7 +149,7 @@ pub trait Provider: Send + Sync {
         Ok(Vec::new())
     }
 
-    /// Returns whether the machine was powered off when it was last listed. Such a machine has the
+    /// Returns whether the machine was powered off when it was last listed or read. Such a machine has the
     /// state `Running`, because it still has to be terminated.
     #[doc(hidden)]
     fn is_stopped(&self, provider_ref: &str) -> bool {

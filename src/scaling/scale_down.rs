@@ -23,8 +23,8 @@ pub struct ScaleDownPlan<'a> {
     /// lost. Its machine may be gone, and its replacement would then look like a surplus, so nothing
     /// may be removed yet.
     pub awaited: Option<&'a Node>,
-    /// The instances whose nodes have sent no heartbeat since a restore.
-    unconfirmed: BTreeSet<&'a str>,
+    /// The instances whose nodes have sent no heartbeat since a restore, or are about to be lost.
+    silent: BTreeSet<&'a str>,
     /// The instances that have GPU processes, and whether those were active recently.
     processes: BTreeMap<&'a str, bool>,
 }
@@ -33,7 +33,7 @@ impl<'a> ScaleDownPlan<'a> {
     /// Plans the scale-down of a pool to its current target.
     pub fn of(fleet: &'a FleetState, liveness: &Liveness, pool: &Pool, now: LogTime) -> Self {
         let is_protected = |node: &Node| fleet.is_protected_from_scale_down(node, now);
-        Self::new(fleet, liveness, pool.name.as_str(), pool.target, is_protected)
+        Self::new(fleet, liveness, pool.name.as_str(), pool.target, now, is_protected)
     }
 
     /// Plans the scale-down to a `target` size that an operator requests. If the request lowers the
@@ -42,7 +42,7 @@ impl<'a> ScaleDownPlan<'a> {
         let is_lower = fleet.pool(pool).is_some_and(|pool| target < pool.target);
         let is_protected =
             |node: &Node| !is_lower && fleet.is_protected_from_scale_down(node, fleet.log_time());
-        Self::new(fleet, liveness, pool, target, is_protected)
+        Self::new(fleet, liveness, pool, target, fleet.log_time(), is_protected)
     }
 
     fn new(
@@ -50,6 +50,7 @@ impl<'a> ScaleDownPlan<'a> {
         liveness: &Liveness,
         pool: &str,
         target: u32,
+        now: LogTime,
         is_protected: impl Fn(&Node) -> bool,
     ) -> Self {
         let (mut plan, mut surplus) = (Self::default(), surplus(fleet, pool, target));
@@ -57,7 +58,7 @@ impl<'a> ScaleDownPlan<'a> {
             return plan;
         }
         for (instance, node) in unconfirmed(fleet, liveness, pool) {
-            plan.unconfirmed.insert(instance.id.as_str());
+            plan.silent.insert(instance.id.as_str());
             if !node.is_lost() {
                 plan.awaited.get_or_insert(node);
             } else if is_protected(node) {
@@ -74,7 +75,11 @@ impl<'a> ScaleDownPlan<'a> {
             if let Some(is_active) = has_active_processes(fleet, liveness, instance) {
                 plan.processes.insert(instance.id.as_str(), is_active);
             }
-            match fleet.node_of_instance(instance.id.as_str()) {
+            let node = fleet.node_of_instance(instance.id.as_str());
+            if node.is_some_and(|node| is_about_to_be_lost(fleet, liveness, node, now)) {
+                plan.silent.insert(instance.id.as_str());
+            }
+            match node {
                 Some(node) if fleet.leaves_unreplaced(node) => {}
                 Some(node) if fleet.is_in_outage(node) && !fleet.is_retiring(pool) => {}
                 Some(node) if is_protected(node) => plan.has_protected = true,
@@ -84,10 +89,10 @@ impl<'a> ScaleDownPlan<'a> {
         plan
     }
 
-    /// Returns whether the instance is from a restored snapshot and has been silent since. Such
-    /// machines are removed first.
+    /// Returns whether the instance's silence has not been explained yet. Such machines are removed
+    /// first.
     pub fn may_be_gone(&self, instance: &Instance) -> bool {
-        self.unconfirmed.contains(instance.id.as_str())
+        self.silent.contains(instance.id.as_str())
     }
 
     /// Returns whether a candidate's GPU processes were active recently, or `None` if it has none.
@@ -110,6 +115,14 @@ fn has_active_processes(fleet: &FleetState, liveness: &Liveness, one: &Instance)
     let (report, _) = liveness.witnesses().processes(node.number)?;
     (report.in_use && fleet.counts_gpu_processes(node))
         .then(|| !fleet.are_processes_idle(node, &report))
+}
+
+/// Returns whether the heartbeats of a node have stopped, and nothing has been done about that yet.
+fn is_about_to_be_lost(fleet: &FleetState, liveness: &Liveness, node: &Node, now: LogTime) -> bool {
+    !node.is_lost()
+        && node.operation().is_none()
+        && liveness.last_seen(fleet, node.number).is_some()
+        && liveness.has_timed_out(fleet, node, now.as_ms())
 }
 
 /// Returns a pool's running instances whose nodes have sent no heartbeat since a restore.

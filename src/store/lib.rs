@@ -26,6 +26,7 @@ pub mod backup;
 mod compat;
 mod consensus;
 mod error;
+mod follow_up;
 mod group_problems;
 mod heartbeat_timing;
 #[doc(hidden)]
@@ -129,8 +130,24 @@ impl FleetStore {
     }
 
     /// Proposes on behalf of an API caller, recording the caller's token and address in the entry.
+    /// The operations of the nodes that the entry has changed are planned before this returns.
     #[doc(hidden)]
     pub async fn propose_for(
+        &self,
+        caller: Caller<'_>,
+        kind: proposal::Kind,
+        author: &Author,
+        deadline: Instant,
+    ) -> Result<Committed, ProposeError> {
+        let mut committed = self.commit(caller, kind, author, deadline).await?;
+        let changed = std::mem::take(&mut committed.accepted.changed_nodes);
+        if !changed.is_empty() {
+            Box::pin(self.follow_up(changed, caller, author, deadline, &mut committed)).await;
+        }
+        Ok(committed)
+    }
+
+    async fn commit(
         &self,
         caller: Caller<'_>,
         kind: proposal::Kind,

@@ -21,6 +21,8 @@ pub struct Witnesses {
     scheduler: Mutex<Option<SchedulerQuery>>,
     webhooks: Mutex<BTreeMap<NodeNumber, Testimony>>,
     agents: Mutex<BTreeMap<NodeNumber, (GpuProcesses, LogTime)>>,
+    /// When the provider last answered that a lost node's machine is powered off.
+    powered_off: Mutex<BTreeMap<NodeNumber, LogTime>>,
 }
 
 impl Witnesses {
@@ -44,6 +46,16 @@ impl Witnesses {
         self.agents.lock().insert(node, (processes, at));
     }
 
+    /// Replaces the providers' answers about machines that are powered off.
+    pub fn record_powered_off(&self, answers: BTreeMap<NodeNumber, LogTime>) {
+        *self.powered_off.lock() = answers;
+    }
+
+    /// Returns when the provider last answered that the node's machine is powered off.
+    pub fn powered_off_at(&self, node: NodeNumber) -> Option<LogTime> {
+        self.powered_off.lock().get(&node).copied()
+    }
+
     pub(crate) fn forget(&self, node: NodeNumber) {
         self.agents.lock().remove(&node);
     }
@@ -51,6 +63,7 @@ impl Witnesses {
     pub(crate) fn clear(&self) {
         self.webhooks.lock().clear();
         self.agents.lock().clear();
+        self.powered_off.lock().clear();
     }
 
     /// Returns the GPU processes in the node's last heartbeat.
@@ -69,8 +82,8 @@ impl Witnesses {
             };
             return Some(query.map_or_else(unpolled, |query| query(fleet, node, now)));
         }
-        // A webhook is asked only during a drain, and a machine that fails its preflight check gets
-        // none, because it has been cordoned since it joined.
+        // A webhook is asked only during a drain. Below feature level 4, a machine that fails its
+        // preflight check gets none.
         let is_unasked = node.operation().is_some_and(|one| one.cause == Cause::Preflight)
             && !matches!(node.administrative, SchedulingState::Draining(_));
         (fleet.has_workload_system(node) && !is_unasked).then(|| {
@@ -88,6 +101,7 @@ impl Liveness {
             report: self.witnesses().processes(node.number),
             utilization: self.last_seen(fleet, node.number).and_then(|seen| seen.utilization),
             is_silent: self.is_silent(fleet, node, now),
+            powered_off_at: self.witnesses().powered_off_at(node.number),
         };
         fleet.observe(node, self.witnesses().of_system(fleet, node, now), &agent, now)
     }

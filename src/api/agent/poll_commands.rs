@@ -1,7 +1,7 @@
 use std::time::Duration;
 
-use navarch_agent_protocol::STOP_REASON;
-use navarch_fleet::{CommandState, FleetState, LogTime, NodeCommand, Step};
+use navarch_agent_protocol::{STOP_REASON, permit::Permit};
+use navarch_fleet::{CommandPermit, CommandState, FleetState, LogTime, NodeCommand};
 use navarch_proto::api::{self, PollCommandsRequest, PollCommandsResponse};
 use tonic::Status;
 
@@ -106,22 +106,33 @@ async fn confirmed_commands(
     })
 }
 
-/// Converts a command to its API message. If it would end jobs and must not start now, the reason
-/// is added as a parameter. The command is still delivered, because the agent may have run it and
-/// still has to report the result.
+/// Converts a command to its API message. If it can end jobs, the parameters say what is permitted
+/// now. Even a refused command is delivered, because the agent may have run it and still has to
+/// report the result.
 pub(crate) fn to_message(
     fleet: &FleetState,
     command: &NodeCommand,
     now: LogTime,
 ) -> api::NodeCommand {
     let mut message = command.to_message();
-    if let Some(node) = fleet.node(command.node_id.as_str())
-        && let Some(operation) = node.operation()
-        && operation.command.as_ref() == Some(&command.id)
-        && operation.step().is_some_and(Step::ends_work)
-        && let Some(reason) = fleet.stop_reason(node, now)
-    {
-        message.parameters.insert(STOP_REASON.to_owned(), reason);
+    let parameters = &mut message.parameters;
+    let (permit, ends_wait) = match fleet.command_permit(command, now) {
+        None => return message,
+        Some(CommandPermit::Refused(reason)) => {
+            // An agent of 0.2.0 ignores the reason, and must at least end no job.
+            Permit::IfIdle { may_be_blind: false }.write_as_wait(false, parameters);
+            parameters.insert(STOP_REASON.to_owned(), reason);
+            return message;
+        }
+        Some(CommandPermit::IfIdle { may_be_blind, ends_wait }) => {
+            (Permit::IfIdle { may_be_blind }, ends_wait)
+        }
+        Some(CommandPermit::EndsWork) => (Permit::EndsWork, false),
+    };
+    permit.write_as_wait(ends_wait, parameters);
+    // The leader can wait only for processes that the agent reports.
+    if fleet.node(command.node_id.as_str()).is_some_and(|node| node.reports_gpu_processes()) {
+        permit.write(parameters);
     }
     message
 }

@@ -6,6 +6,7 @@
 //! `replacement` has the `Replacer`, a controller that works only at older levels.
 
 pub(crate) mod autoscaler;
+pub(crate) mod corrections;
 pub(crate) mod deprecated;
 pub(crate) mod drainer;
 mod drains;

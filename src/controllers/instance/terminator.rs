@@ -2,9 +2,13 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use navarch_config::ProviderType;
-use navarch_fleet::{EventKind, Feature, FleetState, Instance, InstanceState, ProviderName, Step};
+use navarch_fleet::{
+    Cause, EventKind, Feature, FleetState, Instance, InstanceState, LogTime, ProviderName, Step,
+};
 use navarch_host::Instant;
-use navarch_proto::fleet::{RecordTermination, TerminateInstance, proposal::Kind};
+use navarch_proto::fleet::{
+    RecordTermination, TerminateInstance, WithdrawTermination, proposal::Kind,
+};
 use navarch_provider::{
     Machine, MachineState, ProviderError, RetryAdvice, Termination, timestamp::millis,
 };
@@ -42,6 +46,8 @@ pub(crate) struct Terminator {
     calls: InFlightCalls<Result<TerminationStatus, ProviderError>>,
     /// The termination progress of each instance in this leader session.
     attempts: BTreeMap<String, TerminationAttempt>,
+    /// When this controller first ran. It knows of every request since then.
+    started_at: Option<LogTime>,
 }
 
 #[derive(Clone, Copy)]
@@ -63,11 +69,35 @@ enum TerminationStatus {
     ShuttingDown,
     /// The provider has no such machine.
     Missing,
+    /// The machine exists, and no request was sent.
+    NotRequested,
 }
 
 impl Terminator {
     pub(crate) fn new(providers: Arc<Providers>, schedulers: Schedulers) -> Self {
-        Self { providers, schedulers, calls: InFlightCalls::new(), attempts: BTreeMap::new() }
+        let (calls, attempts) = (InFlightCalls::new(), BTreeMap::new());
+        Self { providers, schedulers, calls, attempts, started_at: None }
+    }
+
+    /// Withdraws the terminations that the provider has refused, and that would not start now.
+    fn withdrawals(&self, fleet: &FleetState, now: LogTime) -> Vec<Kind> {
+        let refused = self.attempts.iter().filter(|(_, attempt)| !attempt.requested);
+        let instances = refused.filter_map(|(id, _)| fleet.instance(id));
+        // An orphan never was a running instance, so its termination only waits.
+        let is_orphan = |one: &Instance| {
+            let operation = fleet.node_being_terminated(one).and_then(|node| node.operation());
+            operation.is_some_and(|one| one.cause == Cause::Orphan)
+        };
+        let instances = instances.filter(|one| !self.calls.has(one) && !is_orphan(one));
+        let withdrawals = instances.filter_map(|instance| {
+            let why = objection(fleet, instance, now)?;
+            Some(Kind::WithdrawTermination(WithdrawTermination {
+                instance_id: instance.id.to_string(),
+                instance_revision: instance.revision.0,
+                reason: format!("the provider has not accepted the termination, and {why}"),
+            }))
+        });
+        withdrawals.collect()
     }
 
     async fn terminate_due(&mut self, leader: &LeaderSession, report: &mut Report) {
@@ -75,15 +105,19 @@ impl Terminator {
         let clock = leader.store().clock().clone();
         let until = clock.now() + PASS_TIMEOUT;
         let mut due = self.due(&fleet, clock.now());
+        let opened_at = fleet.session().opened_at;
+        let started_at = *self.started_at.get_or_insert(LogTime::from_ms(leader.now_ms()));
         loop {
             let providers = Arc::clone(&self.providers);
             let provider_of = |name: &ProviderName| providers.get(&fleet, name.as_str());
-            let (attempts, schedulers) = (&self.attempts, &self.schedulers);
+            let (attempts, schedulers) = (&mut self.attempts, &self.schedulers);
             self.calls.begin(&mut due, provider_of, |provider, instance| {
-                let requested = attempts.get(instance.id.as_str()).map(|attempt| attempt.requested);
                 // A previous leader may already have sent the termination request.
                 let since = instance.state_since.plus_ms(millis(POLL_INTERVAL));
-                let requested = requested.unwrap_or(since.as_ms() <= leader.now_ms());
+                let requested = since <= started_at || instance.state_since < opened_at;
+                let first =
+                    TerminationAttempt { not_before: clock.now(), missing_since: None, requested };
+                let requested = attempts.entry(instance.id.to_string()).or_insert(first).requested;
                 terminate_and_check(
                     leader.clone(),
                     schedulers.clone(),
@@ -123,11 +157,15 @@ impl Terminator {
         let now = leader.store().clock().now();
         let previous = self.attempts.get(id);
         let before = previous.and_then(|attempt| attempt.missing_since);
-        let not_received =
-            matches!(&answer, Err(error) if error.conclusion() != RetryAdvice::Ambiguous);
+        let not_received = matches!(&answer, Err(error) if error.conclusion() != RetryAdvice::Ambiguous)
+            || answer.as_ref().is_ok_and(|status| *status == TerminationStatus::NotRequested);
         let requested = !not_received || previous.is_some_and(|attempt| attempt.requested);
         let (missing_since, pause) = match &answer {
-            Ok(TerminationStatus::Gone(_) | TerminationStatus::Present) => (None, POLL_INTERVAL),
+            Ok(
+                TerminationStatus::Gone(_)
+                | TerminationStatus::Present
+                | TerminationStatus::NotRequested,
+            ) => (None, POLL_INTERVAL),
             Ok(TerminationStatus::ShuttingDown) => {
                 let count = leader.view().fleet.instance_count_in_state(InstanceState::Terminating);
                 (None, POLL_INTERVAL.max(POLL_SPACING * u32::try_from(count.min(240)).unwrap_or(0)))
@@ -138,7 +176,11 @@ impl Terminator {
         };
         let ended_ms = match answer {
             Ok(TerminationStatus::Gone(ended_ms)) => Some(ended_ms),
-            Ok(TerminationStatus::Present | TerminationStatus::ShuttingDown) => None,
+            Ok(
+                TerminationStatus::Present
+                | TerminationStatus::ShuttingDown
+                | TerminationStatus::NotRequested,
+            ) => None,
             Ok(TerminationStatus::Missing) => {
                 missing_since.is_some_and(|at| now.since(at) >= MISSING_FOR).then_some(0)
             }
@@ -176,7 +218,9 @@ impl Controller for Terminator {
 
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
         let mut report = Report::default();
-        let steps = terminate_failed(&leader.view().fleet);
+        let fleet = leader.view().fleet;
+        let mut steps = terminate_failed(&fleet);
+        steps.extend(self.withdrawals(&fleet, LogTime::from_ms(leader.now_ms())));
         if leader.apply_steps(steps, &mut report).await.is_continue() {
             self.terminate_due(leader, &mut report).await;
         }
@@ -198,6 +242,23 @@ fn terminate_failed(fleet: &FleetState) -> Vec<Kind> {
         })
     };
     with_machine.map(terminate).collect()
+}
+
+/// Returns what has changed since an operation requested the instance's termination, and would have
+/// kept it from doing so.
+fn objection(fleet: &FleetState, instance: &Instance, now: LogTime) -> Option<String> {
+    let node =
+        fleet.node_being_terminated(instance).filter(|_| fleet.supports(Feature::Effects))?;
+    if node.delays_termination() {
+        return Some("work has started on the node".to_owned());
+    }
+    let is_surplus = node.operation().is_some_and(|one| one.cause == Cause::ScaleDown);
+    let pool = fleet.pool(instance.pool.as_str()).filter(|_| is_surplus);
+    if pool.is_some_and(|one| fleet.pool_counts(one.name.as_str()).size() < fleet.wanted_size(one))
+    {
+        return Some("the pool needs the machine again".to_owned());
+    }
+    fleet.objection_to_termination(node, now)
 }
 
 fn pause_after(error: &ProviderError) -> Duration {
@@ -231,7 +292,10 @@ async fn terminate_and_check(
         && schedulers.permit(&leader, &instance, Step::Terminate).is_err()
     {
         // The machine may also end in another way while its work is awaited.
-        return check().await;
+        return match check().await? {
+            TerminationStatus::Present if !requested => Ok(TerminationStatus::NotRequested),
+            status => Ok(status),
+        };
     }
     let before = if requested { Some(check().await?) } else { None };
     if let Some(status @ (TerminationStatus::Gone(_) | TerminationStatus::ShuttingDown)) = before {
@@ -239,6 +303,10 @@ async fn terminate_and_check(
     }
     let permitted = provider.acquire().await;
     leader.check_lease().map_err(|error| ProviderError::Unreachable(error.to_string()))?;
+    let now = LogTime::from_ms(leader.now_ms());
+    if !requested && objection(&leader.view().fleet, &instance, now).is_some() {
+        return Ok(TerminationStatus::NotRequested);
+    }
     let permit = schedulers.permit(&leader, &instance, Step::Terminate)?;
     leader.crash_point("terminate", "before");
     let answer = permitted.terminate(permit, provider_ref, leader.session()).await;

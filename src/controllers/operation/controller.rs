@@ -77,11 +77,13 @@ impl Controller for Operations {
         let mut report = Report::default();
         let clock = leader.store().clock();
         let new_id = || shortage::new_instance_id(clock.wall_ms(), self.providers.rng());
-        // Proposing `RefreshNodes` can make further steps due. A controller is not woken by its own
+        // A change of an operation can make further steps due. A controller is not woken by its own
         // events, so it plans a second time here.
         for _ in 0..2 {
             let steps = self.plan(&leader.view().fleet, leader.store().now(), new_id);
-            let refreshes = steps.iter().any(|step| matches!(step, Kind::RefreshNodes(_)));
+            let refreshes = steps
+                .iter()
+                .any(|step| matches!(step, Kind::RefreshNodes(_) | Kind::ChangeOperations(_)));
             let flow = leader.apply_steps(steps, &mut report).await;
             if flow.is_break() || report.failed > 0 || !refreshes {
                 break;

@@ -132,6 +132,7 @@ async fn every_replica_rejects_a_reboot_without_a_recent_observation_or_a_passed
             change: Change::Start.into(),
             witness: witness.into(),
             observed_ms: fleet.world.now_ms() - age_ms,
+            node_revision: fleet.world.node(NODE).revision.0,
             ..AdvanceOperation::default()
         })
     };

@@ -4,24 +4,24 @@
 //! | module | contents |
 //! |---|---|
 //! | `planner` | decides which steps start now, subject to the safety gate and the schedulers |
-//! | `corrections` | ends operations that no longer fit their nodes |
 //! | `controller` | the controller that proposes those steps |
 //! | `restarter` | the controller that restarts lost machines through their provider |
 //! | `host_repairs` | the controller that reports faulty hosts to their providers |
 //! | `hand_overs`, `owners` | the controller that asks owners to replace machines, and its requests |
 //! | `machine_ends` | the controller that records when providers will reclaim machines |
+//! | `power` | the controller that asks providers whether lost machines are powered off |
 //! | `waits` | the alerts for drains and operations that may never end |
 //! | `provider_steps` | records a provider's response to a restart or host repair request |
 //! | `drain` | follows the progress of drains |
 
 pub(crate) mod controller;
-pub(crate) mod corrections;
 pub(crate) mod drain;
 pub(crate) mod hand_overs;
 pub(crate) mod host_repairs;
 pub(crate) mod machine_ends;
 mod owners;
 mod planner;
+pub(crate) mod power;
 mod provider_steps;
 pub(crate) mod restarter;
 pub(crate) mod waits;
@@ -34,6 +34,8 @@ mod deadlines_test;
 mod domains_test;
 #[cfg(test)]
 mod drift_test;
+#[cfg(test)]
+mod effects_test;
 #[cfg(test)]
 mod escalation_test;
 #[cfg(test)]
@@ -57,11 +59,15 @@ mod neighbors_test;
 #[cfg(test)]
 mod no_scheduler_test;
 #[cfg(test)]
+mod permits_test;
+#[cfg(test)]
 mod preflight_test;
 #[cfg(test)]
 mod replacements_test;
 #[cfg(test)]
 mod return_to_service_test;
+#[cfg(test)]
+mod search_test;
 #[cfg(test)]
 mod serving_test;
 #[cfg(test)]

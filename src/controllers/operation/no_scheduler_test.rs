@@ -120,7 +120,12 @@ async fn new_leader_does_not_take_the_idle_gpus_of_a_lost_node_for_the_end_of_it
     let mut fleet = busy("").await;
     fleet.lose(NODE).await;
     let (state, node) = (fleet.world.fleet(), fleet.world.node(NODE));
-    let agent = AgentTestimony { report: None, utilization: Some(0), is_silent: true };
+    let agent = AgentTestimony {
+        report: None,
+        utilization: Some(0),
+        is_silent: true,
+        powered_off_at: None,
+    };
     let seen = state.observe(&node, None, &agent, LogTime::from_ms(fleet.world.now_ms()));
     assert!(matches!(seen.occupancy, Occupancy::Unknown(_)), "{seen:?}");
 }

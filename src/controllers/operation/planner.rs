@@ -2,8 +2,8 @@ use std::collections::BTreeMap;
 
 use navarch_agent_protocol::command_failure::is_gpu_in_use;
 use navarch_fleet::{
-    Cause, Clearance, Denial, Feature, FleetState, Gate, GateRule, Instance, LogTime, Node,
-    Occupancy, Operation, Step, limits::MAX_REFRESHED,
+    Cause, Clearance, Decision, Denial, Feature, FleetState, Gate, GateRule, Instance, LogTime,
+    Node, Observed, Obstacle, Occupancy, Operation, Step, Wait, limits::MAX_REFRESHED,
 };
 use navarch_proto::fleet::{
     AdvanceOperation, HoldReplacement, PoolSpec, RefreshNodes, RequestInstance, Witness,
@@ -14,7 +14,7 @@ use navarch_rollout::window_wait;
 use navarch_scaling::LaunchHold;
 use navarch_store::liveness::Liveness;
 
-use super::{corrections, drain::drains::gave_up, hand_overs};
+use super::{drain::drains::gave_up, hand_overs};
 use crate::{
     breaker::breaker_check::BreakerCheck,
     compat,
@@ -44,7 +44,7 @@ pub(super) struct Planner<'a, N> {
 }
 
 /// Why the next step of a node operation cannot start yet.
-enum Wait {
+enum Delay {
     /// A safety check denied the step. Every replica can derive this reason from the fleet state.
     Denied(Denial),
     /// A reason for waiting that only the leader knows, and therefore records in the operation.
@@ -53,7 +53,7 @@ enum Wait {
     Brief(String),
 }
 
-impl Wait {
+impl Delay {
     /// Returns the reason why a pool's repairs and replacements are on hold, or `None` for a
     /// routine wait.
     fn pool_hold(&self, fleet: &FleetState, node: &Node) -> Option<String> {
@@ -115,8 +115,8 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
             |node: &Node, waits_for: String| Entry { node_id: node.id.to_string(), waits_for };
         let (due, current): (Vec<_>, Vec<_>) =
             fleet.tracked_nodes().partition(|node| fleet.needs_refresh(node, now));
-        let mut refreshed: Vec<Entry> =
-            due.into_iter().map(|node| entry(node, String::new())).collect();
+        let changes = fleet.due_changes(due.into_iter().map(|node| node.id.as_str()), now);
+        let mut refreshed = Vec::new();
         let mut operations: Vec<_> =
             current.into_iter().filter_map(|node| Some((node, node.operation()?))).collect();
         // The disruption budget is limited, so urgent operations go first, then older machines.
@@ -144,14 +144,15 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
                 holds.entry(pool.as_str()).or_insert(hold);
             }
             let waits_for = match wait {
-                Some(Wait::Held(reason) | Wait::Brief(reason)) => truncate_reason(reason),
-                Some(Wait::Denied(_)) | None => String::new(),
+                Some(Delay::Held(reason) | Delay::Brief(reason)) => truncate_reason(reason),
+                Some(Delay::Denied(_)) | None => String::new(),
             };
             if waits_for != *operation.waits_for {
                 refreshed.push(entry(node, waits_for));
             }
         }
         let refresh = |nodes: &[Entry]| Kind::RefreshNodes(RefreshNodes { nodes: nodes.to_vec() });
+        self.steps.extend(changes);
         self.steps.extend(refreshed.chunks(MAX_REFRESHED).map(refresh));
         for pool in fleet.pools() {
             let reason = truncate_reason(holds.remove(pool.name.as_str()).unwrap_or_default());
@@ -166,18 +167,20 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
     }
 
     /// Plans the operation's next step, or returns why the step must wait.
-    fn advance(&mut self, node: &'a Node, operation: &Operation) -> Result<(), Wait> {
+    fn advance(&mut self, node: &'a Node, operation: &Operation) -> Result<(), Delay> {
         // `Step::Check` is started by the active checks controller, on all nodes of a check run
         // together.
         let Some(step) = operation.step().filter(|step| *step != Step::Check) else {
             return Ok(());
         };
-        if let Some(correction) = corrections::plan(self.fleet, self.schedulers, node, self.now) {
+        if let Some(correction) =
+            compat::corrections::plan(self.fleet, self.schedulers, node, self.now)
+        {
             self.steps.push(correction);
             return Ok(());
         }
         if self.is_being_exchanged(node, operation) {
-            return Err(Wait::Brief(
+            return Err(Delay::Brief(
                 "the machine is being exchanged for a spare machine from another pool".to_owned(),
             ));
         }
@@ -185,7 +188,7 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
             && operation.started_at.is_none()
             && self.liveness.refused_agents().is_expected(node.id.as_str(), self.now.as_ms())
         {
-            return Err(Wait::Brief(
+            return Err(Delay::Brief(
                 "the node's agent has lost its secret, and is expected to register again"
                     .to_owned(),
             ));
@@ -201,14 +204,17 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
             _ if operation.started_at.is_some() => return Ok(()),
             // The orphans controller terminates the machine after the provider lists it again.
             Step::Terminate if operation.cause == Cause::Orphan => {
-                return Err(Wait::Brief(
+                return Err(Delay::Brief(
                     "waiting for the provider to list the orphaned machine again".to_owned(),
                 ));
             }
             _ => {}
         }
-        let start = self.check(node, operation, step)?;
-        self.await_readiness(node, operation).map_err(Wait::Brief)?;
+        let mut start = self.check(node, operation, step)?;
+        if self.fleet.supports(Feature::LeaderPlans) {
+            start.node_revision = node.revision.0;
+        }
+        self.await_readiness(node, operation).map_err(Delay::Brief)?;
         if let Some(reason) = self.skip_reason(node, step, start.witness()) {
             self.steps.push(Kind::AdvanceOperation(advance(operation, Change::Skip, reason)));
             return Ok(());
@@ -226,18 +232,22 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         if step == Step::Restart && !self.launches.restarts_machines(provider) {
             return Some("the node's provider does not support restarts");
         }
-        // Without a witness, the process that has the GPU open may be a job.
-        let is_free = || {
-            witness == Witness::Idle
-                && (fleet.has_workload_system(node) || fleet.has_agent_witness(node))
-        };
         let was_refused = || {
             let commands = fleet.commands_of(node.id.as_str());
             let last = commands.iter().rfind(|one| one.repair().is_some());
             last.is_some_and(|one| is_gpu_in_use(&one.error, &one.output))
         };
-        (fleet.may_skip_reset(node) && is_free() && was_refused())
-            .then_some("the node has no work, but a process keeps its GPUs open")
+        // Without a witness, the process that has the GPU open may be a job.
+        let is_free = witness == Witness::Idle
+            && (fleet.has_workload_system(node) || fleet.has_agent_witness(node));
+        if is_free && fleet.may_skip_reset(node) && was_refused() {
+            return Some("the node has no work, but a process keeps its GPUs open");
+        }
+        // A reset ends no process, so only the next repair can end a job whose time is up.
+        let is_over = matches!(witness, Witness::Busy | Witness::Dead)
+            || (!node.reports_gpu_processes() && fleet.is_past_deadline(node, self.now));
+        (is_over && fleet.may_replace_reset(node) && was_refused())
+            .then_some("the driver refuses the reset while a job has the GPUs open")
     }
 
     /// Delays a drain whose safety depends on which nodes the scheduler can use, until that is known.
@@ -265,13 +275,13 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
     }
 
     /// Delays a GPU reset until the scheduler's daemons have closed the GPUs.
-    fn await_gpu_clients(&self, node: &Node, step: Step) -> Result<(), Wait> {
+    fn await_gpu_clients(&self, node: &Node, step: Step) -> Result<(), Delay> {
         if step == Step::ResetGpu
             && let SchedulerAnswer::Fresh(view) =
                 self.schedulers.of_any(self.fleet, node.pool.as_ref(), self.now.as_ms())
             && let Some(wait) = view.reset_wait(self.fleet, node)
         {
-            return Err(Wait::Brief(wait));
+            return Err(Delay::Brief(wait));
         }
         Ok(())
     }
@@ -319,72 +329,95 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         node: &Node,
         operation: &Operation,
         step: Step,
-    ) -> Result<AdvanceOperation, Wait> {
-        let start = self.start(node, operation, step);
-        // A node whose running jobs are unknown counts as busy.
-        let witness = start.as_ref().map_or(Witness::Busy, AdvanceOperation::witness);
-        let start = match (self.gate.check(node, step, witness), start) {
-            (Ok(_) | Err(Denial { rule: GateRule::Witness, .. }), Err(wait)) => return Err(wait),
-            (Err(Denial { rule: GateRule::Witness, reason, .. }), Ok(_)) => {
-                return Err(Wait::Held(reason));
+    ) -> Result<AdvanceOperation, Delay> {
+        let seen = self.observe(node, step);
+        let clearance = match self.gate.decide(node, Some(&seen)) {
+            Decision::Wait(Wait { on: Obstacle::Gate(denial), .. }) => {
+                return Err(Delay::Denied(denial));
             }
-            (Err(denial), _) => return Err(Wait::Denied(denial)),
-            (Ok(_), Ok(start)) => start,
+            Decision::Wait(Wait { on: Obstacle::Work(why), .. }) => {
+                self.await_scheduler(node, operation)?;
+                let is_busy = matches!(seen.occupancy, Occupancy::Busy(_));
+                return Err(if is_busy { Delay::Held(why) } else { Delay::Brief(why) });
+            }
+            Decision::Act { clearance, .. } => clearance,
+            Decision::Nothing | Decision::Wait(_) => return Err(Delay::Brief(String::new())),
         };
+        let start = self.start(node, operation, step, &seen)?;
+        let start = match clearance {
+            Some(clearance) => self.with_evidence(start, &clearance),
+            None => start,
+        };
+        self.await_safeguards(node, operation).map(|()| start)
+    }
+
+    /// Delays a step outside its maintenance window, or while a breaker is about to open.
+    fn await_safeguards(&self, node: &Node, operation: &Operation) -> Result<(), Delay> {
         let may_be_outage = matches!(operation.cause, Cause::Fault | Cause::Unreachable);
         // A rollout that has already modified a machine finishes that machine even if the
         // maintenance window has closed.
         let rollout = self.fleet.rollout_of(operation).filter(|_| !operation.has_acted());
         let (fleet, pool) = (self.fleet, node.pool.as_ref());
         if let Some(wait) = rollout.and_then(|one| window_wait(fleet, one, pool, self.calendar)) {
-            return Err(Wait::Brief(wait));
+            return Err(Delay::Brief(wait));
         }
         let about_to_open = may_be_outage.then(|| self.breakers.imminent(node)).flatten();
-        about_to_open.map_or(Ok(start), |reason| Err(Wait::Held(reason)))
+        about_to_open.map_or(Ok(()), |reason| Err(Delay::Held(reason)))
     }
 
-    /// Returns the proposal that starts `step`, or why the node's work makes it wait.
+    /// Observes the node's work. A drain has not asked the witnesses before it starts, so for a step
+    /// that ends no work, a node is also free if it seems idle and no job is known.
+    fn observe(&self, node: &Node, step: Step) -> Observed {
+        let seen = self.schedulers.observe(self.fleet, node, self.now);
+        if step.ends_work() {
+            return seen;
+        }
+        let is_idle = self.schedulers.is_busy(self.fleet, node, self.now.as_ms()) == Some(false);
+        let occupancy = match seen.occupancy {
+            Occupancy::Free | Occupancy::Unknown(_) if is_idle => Occupancy::Free,
+            Occupancy::Free => Occupancy::Unknown("the node's GPUs may be in use".to_owned()),
+            other => other,
+        };
+        Observed { occupancy, ..seen }
+    }
+
+    /// Delays every step for a lost node whose scheduler may still run jobs on it.
+    fn await_scheduler(&self, node: &Node, operation: &Operation) -> Result<(), Delay> {
+        let protection = self.schedulers.protection(self.fleet, node, self.now.as_ms());
+        match protection.filter(|_| operation.cause == Cause::Unreachable) {
+            Some(one) if one.is_brief() => Err(Delay::Brief(one.describe(node))),
+            Some(one) => Err(Delay::Held(one.describe(node))),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the proposal that starts `step`, or what it waits for that only the leader knows.
     fn start(
         &self,
         node: &Node,
         operation: &Operation,
         step: Step,
-    ) -> Result<AdvanceOperation, Wait> {
+        seen: &Observed,
+    ) -> Result<AdvanceOperation, Delay> {
         let (fleet, now_ms) = (self.fleet, self.now.as_ms());
-        let is_lost = operation.cause == Cause::Unreachable;
-        match self.schedulers.protection(fleet, node, now_ms).filter(|_| is_lost) {
-            Some(one) if one.is_brief() => return Err(Wait::Brief(one.describe(node))),
-            Some(one) => return Err(Wait::Held(one.describe(node))),
-            None => {}
-        }
+        self.await_scheduler(node, operation)?;
         let mut start = advance(operation, Change::Start, "");
         if step == Step::HandOver {
             let machine = hand_overs::identify(fleet, self.schedulers, node, now_ms);
-            start.hand_over = Some(machine.map_err(Wait::Brief)?);
+            start.hand_over = Some(machine.map_err(Delay::Brief)?);
         }
         if step == Step::Preflight && fleet.external_pool_of(node).is_some() {
             return self.start_preflight(node, operation);
         }
         // A job would make the check fail, which condemns the machine.
         if step == Step::Preflight && self.schedulers.is_busy(fleet, node, now_ms) == Some(true) {
-            return Err(Wait::Held(
+            return Err(Delay::Held(
                 "the preflight check waits for the node's jobs to end".to_owned(),
             ));
         }
-        if !step.ends_work() {
-            // Only the drain for a distant interruption depends on the node's work.
-            let is_idle = is_lost
-                || (self.schedulers.is_busy(fleet, node, now_ms) == Some(false)
-                    && self.schedulers.observe(fleet, node, self.now).occupancy.jobs().is_empty());
-            let witness = if is_idle { Witness::Idle } else { Witness::Unspecified };
-            return Ok(AdvanceOperation { witness: witness.into(), ..start });
-        }
-        let seen = self.schedulers.observe(fleet, node, self.now);
-        match fleet.clear(node, &seen, self.now) {
-            Ok(clearance) => Ok(self.with_evidence(start, &clearance)),
-            Err(why) if matches!(seen.occupancy, Occupancy::Busy(_)) => Err(Wait::Held(why)),
-            Err(why) => Err(Wait::Brief(why)),
-        }
+        let is_idle = seen.is_free() || operation.cause == Cause::Unreachable;
+        let witness = if is_idle { Witness::Idle } else { Witness::Unspecified };
+        Ok(AdvanceOperation { witness: witness.into(), ..start })
     }
 
     /// Starts the preflight check of an external pool's new member, or skips it if the node has work.
@@ -392,9 +425,9 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         &self,
         node: &Node,
         operation: &Operation,
-    ) -> Result<AdvanceOperation, Wait> {
+    ) -> Result<AdvanceOperation, Delay> {
         let Self { fleet, schedulers, now, .. } = *self;
-        let uncordoned = || Wait::Brief("waiting for the scheduler to cordon the node".to_owned());
+        let uncordoned = || Delay::Brief("waiting for the scheduler to cordon the node".to_owned());
         // An earlier poll may not know the node, and would attribute another node's jobs to it.
         let poll = schedulers.of_any(fleet, node.pool.as_ref(), now.as_ms());
         if matches!(poll, SchedulerAnswer::Fresh(view) if view.at_ms <= operation.created_at.as_ms())
@@ -404,7 +437,7 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         let in_use = "the preflight check was skipped, because the node already runs jobs";
         match schedulers.observe(fleet, node, now).occupancy {
             Occupancy::Busy(_) => Ok(advance(operation, Change::Skip, in_use)),
-            Occupancy::Unknown(why) => Err(Wait::Brief(why)),
+            Occupancy::Unknown(why) => Err(Delay::Brief(why)),
             Occupancy::Free if schedulers.stays_idle(fleet, node, now) == Some(true) => {
                 Ok(advance(operation, Change::Start, ""))
             }
@@ -414,8 +447,11 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
 
     /// Launches a node's replacement. If none is needed or possible, a machine that is broken or
     /// that an operator wants replaced is removed without waiting for one.
-    fn launch(&mut self, node: &'a Node, operation: &Operation) -> Result<(), Wait> {
-        self.check(node, operation, Step::LaunchReplacement)?;
+    fn launch(&mut self, node: &'a Node, operation: &Operation) -> Result<(), Delay> {
+        let permit = self.gate.check(node, Step::LaunchReplacement, Witness::Idle);
+        permit.map_err(Delay::Denied)?;
+        self.await_scheduler(node, operation)?;
+        self.await_safeguards(node, operation)?;
         let fleet = self.fleet;
         let Some(instance) = fleet.instance_of(node) else { return Ok(()) };
         let Some(spec) = fleet.pool_spec(instance.pool.as_str()) else { return Ok(()) };
@@ -427,7 +463,7 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         let outcome = match is_needed {
             true => self
                 .request(spec, instance, operation)
-                .map_err(|hold| Wait::Held(hold.to_string()))?,
+                .map_err(|hold| Delay::Held(hold.to_string()))?,
             false => Err("the pool is above its target, and needs no replacement"),
         };
         let surges = fleet.rollout_of(operation).is_some_and(|one| one.spec.max_surge.is_some());
@@ -445,7 +481,7 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
                 self.gate.add_surplus(node, -1);
                 self.steps.push(Kind::AdvanceOperation(advance(operation, Change::Skip, reason)));
             }
-            Err(reason) => return Err(Wait::Held(reason.to_owned())),
+            Err(reason) => return Err(Delay::Held(reason.to_owned())),
         }
         self.gate.charge(node);
         Ok(())

@@ -4,10 +4,9 @@
 use std::time::Duration;
 
 use navarch_fleet::{
-    Cause, FleetState, Gate, GateRule, JobRule, LogTime, Node, Observed, Occupancy, Operation,
-    OperationState, Pool, Problem, ProblemKind, SchedulingState, Step,
+    Cause, Decision, FleetState, Gate, GateRule, JobRule, LogTime, Node, Observed, Occupancy,
+    Operation, OperationState, Pool, Problem, ProblemKind, SchedulingState, Step,
 };
-use navarch_proto::fleet::Witness;
 use navarch_scaling::surplus;
 
 use crate::{alert::sources::ProblemSource, scheduler::schedulers::Schedulers};
@@ -28,7 +27,7 @@ impl ProblemSource for Waits {
         let mut gate = fleet.gate(now);
         let waits = fleet.tracked_nodes().filter_map(|node| {
             let (text, lasting) = self
-                .for_work(fleet, node, now)
+                .for_work(fleet, &mut gate, node, now)
                 .or_else(|| Some((for_step(fleet, &mut gate, node, now)?, Duration::ZERO)))?;
             Some(Problem::of_node(ProblemKind::Waiting, node, text).confirm_after(lasting))
         });
@@ -75,6 +74,7 @@ impl Waits {
     fn for_work(
         &self,
         fleet: &FleetState,
+        gate: &mut Gate<'_>,
         node: &Node,
         now: LogTime,
     ) -> Option<(String, Duration)> {
@@ -92,6 +92,10 @@ impl Waits {
         let seen = self.0.observe(fleet, node, now);
         let is_clear = match terminating {
             Some(one) => fleet.clear_call(one, Step::Terminate, |_| seen.clone(), now).is_ok(),
+            // Only an operation acts on a clearance. An operator's drain waits until the node is free.
+            None if node.operator_hold().is_some() && !seen.is_free() => {
+                matches!(gate.decide(node, Some(&seen)), Decision::Act { clearance: Some(_), .. })
+            }
             None => fleet.clear(node, &seen, now).is_ok() && seen.obstacle.is_none(),
         };
         let deadline = fleet.permissions(node, now).map(|one| one.deadline()).min();
@@ -106,7 +110,9 @@ impl Waits {
             _ if node.is_overdue(&seen, now) => Duration::ZERO,
             // The eviction follows at the scheduler's next poll.
             Some(_) => STUCK_FOR,
-            None => is_long.then_some(Duration::ZERO)?,
+            None if is_long => Duration::ZERO,
+            // The wait may have begun before an operation took over.
+            None => Duration::from_millis(LONG_MS),
         };
         let text = describe(node, &seen, deadline);
         let Some(instance) = terminating else { return Some((text, lasting)) };
@@ -158,14 +164,16 @@ fn for_step(fleet: &FleetState, gate: &mut Gate<'_>, node: &Node, now: LogTime) 
     if now < since.max(operation.started_at.unwrap_or(since)).plus_ms(LONG_MS) {
         return None;
     }
-    let is_deliberate = match gate.check(node, step, Witness::Unspecified).map_err(|one| one.rule) {
-        Err(GateRule::Budget | GateRule::Needed | GateRule::NotDrained | GateRule::Witness) => {
-            false
-        }
-        Err(GateRule::Rollout) => fleet.rollout_of(operation).is_some_and(|one| !one.is_at_work()),
-        Err(_) => true,
+    let rule = match gate.decide(node, None) {
+        Decision::Wait(wait) => wait.denial().map(|denial| denial.rule),
+        Decision::Nothing | Decision::Act { .. } => None,
+    };
+    let is_deliberate = match rule {
+        Some(GateRule::Budget | GateRule::Needed | GateRule::NotDrained) => false,
+        Some(GateRule::Rollout) => fleet.rollout_of(operation).is_some_and(|one| !one.is_at_work()),
+        Some(_) => true,
         // A rollout waits for its maintenance window before it drains a node.
-        Ok(_) => operation.cause == Cause::Planned && step == Step::Drain,
+        None => operation.cause == Cause::Planned && step == Step::Drain,
     };
     let info = fleet.operation_info(operation, gate);
     (!is_deliberate && info.deadline.is_none()).then(|| {

@@ -36,7 +36,7 @@ impl<T: Send + 'static> InFlightCalls<T> {
     }
 
     /// Returns whether a call for the instance is in flight.
-    fn has(&self, instance: &Instance) -> bool {
+    pub(crate) fn has(&self, instance: &Instance) -> bool {
         self.instances.contains(&instance.id)
     }
 
@@ -61,7 +61,7 @@ impl<T: Send + 'static> InFlightCalls<T> {
         &mut self,
         due: &mut Due,
         provider_of: impl Fn(&ProviderName) -> Result<Arc<RateLimitedProvider>, String>,
-        call: impl Fn(Result<Arc<RateLimitedProvider>, String>, Arc<Instance>) -> F,
+        mut call: impl FnMut(Result<Arc<RateLimitedProvider>, String>, Arc<Instance>) -> F,
     ) where
         F: Future<Output = T> + Send + 'static,
     {

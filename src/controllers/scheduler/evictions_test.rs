@@ -3,8 +3,8 @@
 use navarch_proto::{
     api::{DecidingEvent, HealthEventType, HealthStatus, JobOutcome},
     fleet::{
-        ApplyFleetSpec, FleetSpec, PausePool, RecordSilence, RecordVerdict, SilentNode,
-        proposal::Kind,
+        ApplyFleetSpec, FleetSpec, PausePool, RecordSilence, RecordTermination, RecordVerdict,
+        SilentNode, proposal::Kind,
     },
 };
 use navarch_scheduler::{Signal, Work};
@@ -128,6 +128,9 @@ async fn machine_stays_for_the_grace_period_of_an_evicted_job() {
     assert!(!world.fleet.node("m-i1").to_info(None).drained);
     world.orders_within(120).await;
     assert!(!world.fleet.instance("i1").is_live());
+    assert_eq!(world.records().last(), Some(&("job 17".to_owned(), JobOutcome::Evicted)));
+    let gone = RecordTermination { instance_id: "i1".to_owned(), ..RecordTermination::default() };
+    world.fleet.accept(Kind::RecordTermination(gone));
     assert_eq!(world.records().last(), Some(&("job 17".to_owned(), JobOutcome::Ended)));
 }
 

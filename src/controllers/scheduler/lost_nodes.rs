@@ -3,7 +3,9 @@
 
 use std::{collections::BTreeMap, fmt, time::Duration};
 
-use navarch_fleet::{FleetState, Instance, Liveness, Node, PoolName, Problem, ProblemKind};
+use navarch_fleet::{
+    FleetState, Instance, Liveness, LogTime, Node, PoolName, Problem, ProblemKind,
+};
 
 use super::{
     occupation::describe_work,
@@ -136,6 +138,10 @@ impl Schedulers {
         now_ms: u64,
     ) -> Option<Protection> {
         let Liveness::Lost(loss) = &node.liveness else { return None };
+        let off_at = self.liveness.witnesses().powered_off_at(node.number);
+        if off_at.is_some_and(|at| node.is_powered_off(at, LogTime::from_ms(now_ms))) {
+            return None;
+        }
         match self.of_any(fleet, node.pool.as_ref(), now_ms) {
             SchedulerAnswer::NoScheduler => None,
             SchedulerAnswer::Silent(error) => Some(Protection::NoResponse(error)),
@@ -163,7 +169,8 @@ impl Schedulers {
             }
             SchedulerAnswer::Fresh(view) => view,
         };
-        let work = describe_work(&view.unmatched_busy_named(names)?.work);
+        // Jobs survive a partition, and no agent shows since when the machine has been unreachable.
+        let work = describe_work(&view.unmatched_busy_named(names).next()?.work);
         Some(Protection::Busy { scheduler: view.name, work }.to_string())
     }
 

@@ -148,15 +148,18 @@ impl SchedulerView {
             return None;
         }
         self.unmatched_busy_named(&[id, machine.map_or("", |one| one.as_str())])
+            .find(|seen| seen.is_responding)
     }
 
-    /// Returns a responding, busy scheduler node that matches no fleet node and has one of `names`.
-    pub(super) fn unmatched_busy_named(&self, names: &[&str]) -> Option<&SchedulerNode> {
-        let mut busy =
-            self.unmatched_busy.iter().filter_map(|index| self.snapshot.nodes.get(*index));
-        busy.find(|seen| {
+    /// Returns the busy scheduler nodes that match no fleet node and have one of `names`.
+    pub(super) fn unmatched_busy_named(
+        &self,
+        names: &[&str],
+    ) -> impl Iterator<Item = &SchedulerNode> {
+        let busy = self.unmatched_busy.iter().filter_map(|index| self.snapshot.nodes.get(*index));
+        busy.filter(move |seen| {
             let mut known = seen.machine_ids.iter().chain(&seen.hosts).chain([&seen.name]);
-            seen.is_responding && known.any(|one| !one.is_empty() && names.contains(&one.as_str()))
+            known.any(|one| !one.is_empty() && names.contains(&one.as_str()))
         })
     }
 

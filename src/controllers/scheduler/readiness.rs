@@ -26,6 +26,12 @@ pub(super) type Observed = BTreeMap<String, u64>;
 /// The IDs of the nodes that have joined the scheduler, unless the fleet state records that.
 pub(super) type Joined = BTreeSet<String>;
 
+/// Returns whether the node's machine was launched for an instance, but belongs to none.
+fn is_orphan(node: &Node) -> bool {
+    node.instance_id.is_none()
+        && node.inventory().metadata.is_some_and(|one| one.labels.contains_key(INSTANCE_LABEL))
+}
+
 impl SchedulerView {
     /// Updates `self.joined` with the nodes that the scheduler can use, and their replacements.
     pub(super) fn note_joined(&mut self, fleet: &FleetState, earlier: &Joined) {
@@ -51,13 +57,7 @@ impl SchedulerView {
     fn was_in_use(&self, node: &Node) -> bool {
         let is_repaired = node.operation().is_some_and(|one| one.goal.repair().is_some());
         // An orphan has no instance either, but may never have joined.
-        let is_foreign = || {
-            node.instance_id.is_none()
-                && node
-                    .inventory()
-                    .metadata
-                    .is_none_or(|one| !one.labels.contains_key(INSTANCE_LABEL))
-        };
+        let is_foreign = || node.instance_id.is_none() && !is_orphan(node);
         self.node(node.id.as_str())
             .is_some_and(|seen| seen.is_cordoned_automatically || seen.gpu_clients.withheld > 0)
             && (is_repaired || is_foreign())
@@ -69,10 +69,16 @@ impl SchedulerView {
             Some(instance) => instance.is_live(),
             None => !node.is_gone(),
         };
-        let belongs = fleet.join_timeout_ms(node).is_some()
-            || node.has_joined_scheduler()
-            || node.unusable().is_some()
-            || self.joined.contains(node.id.as_str());
+        let belongs = match node.pool.is_none() && is_orphan(node) {
+            // A verification that waits for the scheduler would keep an orphan from being removed.
+            true => !node.is_being_verified(),
+            false => {
+                fleet.join_timeout_ms(node).is_some()
+                    || node.has_joined_scheduler()
+                    || node.unusable().is_some()
+                    || self.joined.contains(node.id.as_str())
+            }
+        };
         is_running && belongs && fleet.supports(Feature::SchedulerReadiness)
     }
 

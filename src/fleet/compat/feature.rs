@@ -103,6 +103,11 @@ pub enum Feature {
     /// The owner of a cordon, whether a program has started and the name of a preflight check are
     /// fields, and are not read from messages. The event of a cordon has the cordon's own reason.
     TypedReasons,
+    /// The leader plans operations, and the state machine stores its plans.
+    LeaderPlans,
+    /// A job is recorded once it has ended, a repair clears only earlier faults, and a termination
+    /// that the provider has not accepted can be withdrawn.
+    Effects,
 }
 
 impl Feature {
@@ -159,6 +164,7 @@ impl Feature {
             | Self::Owners
             | Self::FleetPause
             | Self::TypedReasons => 3,
+            Self::LeaderPlans | Self::Effects => 4,
         }
     }
 

@@ -37,8 +37,7 @@ pub struct NodeCommand {
 }
 
 impl NodeCommand {
-    /// Returns when the agent stops waiting for idle GPUs, if the command sets such a limit. The agent
-    /// counts that time by itself, so it passes even while the operation's deadline is suspended.
+    /// Returns the deadline that the node's work had when the command was issued, if it is stored.
     #[doc(hidden)]
     pub fn wait_ends_at(&self) -> Option<LogTime> {
         let seconds: u64 = self.parameters.get("idle_seconds")?.parse().ok()?;

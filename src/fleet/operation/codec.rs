@@ -6,6 +6,7 @@ use navarch_proto::fleet::{
 };
 
 use super::{
+    clocks::Clocks,
     hold::{DrainRequest, HoldOwner, OperatorHold},
     lifecycle::Lifecycle,
     model::{Cause, FinishedStep, Operation, OperationId, OperationState, Step, StepResult},
@@ -39,7 +40,10 @@ pub(crate) fn to_record(lifecycle: &Lifecycle) -> LifecycleRecord {
         restarted_ms: ms_or_zero(lifecycle.restarted_at),
         host_reported_ms: ms_or_zero(lifecycle.host_reported_at),
         drain_requested_ms: ms_or_zero(lifecycle.drain_requested_at),
-        dead_work: lifecycle.dead_work.deadline.map(|_| to_drain(lifecycle.dead_work)),
+        dead_work: to_clock(lifecycle.dead_work),
+        own_clock: to_clock(lifecycle.clocks.own),
+        fault_clock: to_clock(lifecycle.clocks.fault),
+        jobs_at_stake: lifecycle.jobs_at_stake.clone(),
         rebooted_ms: ms_or_zero(lifecycle.rebooted_at),
         terminates_if_free: lifecycle.terminates_if_free,
     }
@@ -68,20 +72,31 @@ pub(crate) fn from_record(record: &LifecycleRecord) -> Result<Lifecycle, RecordE
         restarted_at: LogTime::optional(record.restarted_ms),
         host_reported_at: LogTime::optional(record.host_reported_ms),
         drain_requested_at: LogTime::optional(record.drain_requested_ms),
-        dead_work: record.dead_work.map(from_drain).unwrap_or_default(),
+        dead_work: from_clock(record.dead_work),
+        clocks: Clocks { own: from_clock(record.own_clock), fault: from_clock(record.fault_clock) },
+        jobs_at_stake: record.jobs_at_stake.clone(),
         rebooted_at: LogTime::optional(record.rebooted_ms),
         terminates_if_free: record.terminates_if_free,
     })
 }
 
-fn to_drain(drain: DrainRequest) -> DrainRequestRecord {
+/// Converts a clock, unless it has not started.
+pub(super) fn to_clock(clock: DrainRequest) -> Option<DrainRequestRecord> {
+    clock.deadline.map(|_| to_drain(clock))
+}
+
+pub(super) fn from_clock(record: Option<DrainRequestRecord>) -> DrainRequest {
+    record.map(from_drain).unwrap_or_default()
+}
+
+pub(super) fn to_drain(drain: DrainRequest) -> DrainRequestRecord {
     DrainRequestRecord {
         deadline_ms: ms_or_zero(drain.deadline),
         suspended_ms: ms_or_zero(drain.suspended_at),
     }
 }
 
-fn from_drain(record: DrainRequestRecord) -> DrainRequest {
+pub(super) fn from_drain(record: DrainRequestRecord) -> DrainRequest {
     DrainRequest {
         deadline: LogTime::optional(record.deadline_ms),
         suspended_at: LogTime::optional(record.suspended_ms),

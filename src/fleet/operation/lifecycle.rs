@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
+use navarch_proto::api::JobRecord;
+
 use super::{
+    clocks::Clocks,
     hold::{DrainRequest, OperatorHold},
     model::Operation,
 };
@@ -41,6 +44,10 @@ pub(crate) struct Lifecycle {
     pub(crate) rebooted_at: Option<LogTime>,
     /// Whether the machine is being terminated because it was free, and not at a deadline.
     pub(crate) terminates_if_free: bool,
+    /// The time that the node's jobs have left for each reason. Needs feature level 4.
+    pub(crate) clocks: Clocks,
+    /// The jobs that the running step ends if it takes effect. Needs feature level 4.
+    pub(crate) jobs_at_stake: Vec<JobRecord>,
 }
 
 /// The default lifecycle, used for nodes that have none stored.
@@ -54,9 +61,11 @@ static EMPTY: Lifecycle = Lifecycle {
     restarted_at: None,
     host_reported_at: None,
     drain_requested_at: None,
-    dead_work: DrainRequest { deadline: None, suspended_at: None },
+    dead_work: DrainRequest::until(None),
     rebooted_at: None,
     terminates_if_free: false,
+    clocks: Clocks::NONE,
+    jobs_at_stake: Vec::new(),
 };
 
 impl Node {

@@ -4,7 +4,10 @@
 //! says what Navarch is doing about it. The node's scheduling state and health are derived from them.
 
 pub(crate) mod apply;
+pub(crate) mod clocks;
 pub(crate) mod codec;
+pub(crate) mod command_permit;
+pub(crate) mod decision;
 pub(crate) mod gate;
 pub(crate) mod hand_over;
 pub(crate) mod hold;
@@ -13,11 +16,14 @@ pub(crate) mod lifecycle;
 mod maintenance;
 pub(crate) mod model;
 pub(crate) mod need;
+mod planning;
 pub(crate) mod projection;
 mod queries;
+pub(crate) mod remedy;
 pub(crate) mod repair_action;
 pub(crate) mod repairs;
 pub(crate) mod restarts;
 mod step_results;
 pub(crate) mod transition;
+mod transition_codec;
 mod wire;

@@ -122,6 +122,12 @@ impl Step {
         matches!(self, Self::Run | Self::Terminate | Self::HandOver) || self.repair().is_some()
     }
 
+    /// Returns whether the agent performs the step, after a last look at the GPUs' processes.
+    #[doc(hidden)]
+    pub fn needs_idle_gpus(self) -> bool {
+        matches!(self, Self::Run | Self::ResetGpu | Self::Reboot)
+    }
+
     /// Returns whether the step gives up the machine, so that another one takes its place.
     pub fn replaces(self) -> bool {
         matches!(self, Self::Terminate | Self::HandOver)

@@ -231,7 +231,7 @@ impl FleetState {
 
     /// Returns whether the node's settings include a repair. `server.standalone_repair` is the
     /// `health.repair` of nodes without a configured pool.
-    fn enables_repair(&self, node: &Node, action: RepairAction) -> bool {
+    pub(super) fn enables_repair(&self, node: &Node, action: RepairAction) -> bool {
         match self.health_spec(node) {
             Some(spec) => action.is_made_by(spec),
             None if node.instance_id.is_some() => false,

@@ -103,6 +103,9 @@ impl FleetState {
         let drain = operation.drain?;
         match operation.cause {
             Cause::Interruption => node.interruption(&self.settings, now)?.interrupts_at(),
+            _ if self.supports(Feature::LeaderPlans) => {
+                drain.running_deadline().filter(|_| self.stop_reason(node, now).is_none())
+            }
             _ if self.supports(Feature::Occupancy) => {
                 self.countdown_ms(node, operation, now).and(drain.running_deadline())
             }

@@ -103,6 +103,27 @@ impl FleetState {
             && self.offers(node, Step::Reboot)
     }
 
+    /// Returns whether the next repair can take the place of an automatic GPU reset that could not
+    /// run. Below feature level 4, that takes several attempts, and only a reboot can.
+    #[doc(hidden)]
+    pub fn may_replace_reset(&self, node: &Node) -> bool {
+        if !self.supports(Feature::LeaderPlans) {
+            return self.may_skip_reset(node);
+        }
+        let was_tried = |one: &Operation| {
+            (one.cause, one.step()) == (Cause::Fault, Some(Step::ResetGpu)) && one.attempts > 0
+        };
+        let later = [Step::Reboot, Step::RepairHost, self.goal_for(node, Step::Terminate)];
+        node.operation().is_some_and(was_tried)
+            && later.into_iter().any(|one| self.offers(node, one))
+    }
+
+    /// Returns whether the time that the node's operation gives working jobs is up.
+    #[doc(hidden)]
+    pub fn is_past_deadline(&self, node: &Node, now: LogTime) -> bool {
+        self.permits(node, navarch_proto::fleet::Witness::Busy, now)
+    }
+
     /// Returns whether the instance was launched for a replacement that was later canceled. A
     /// scale-down removes such an instance first, but does not kill its jobs.
     pub fn is_needless_replacement(&self, instance: &Instance) -> bool {

@@ -4,7 +4,7 @@
 use navarch_util::truncated;
 
 use super::{
-    hold::DrainRequest,
+    clocks::Countdowns,
     model::{Cause, Operation, OperationState, Step, StepResult},
     need::Need,
 };
@@ -23,31 +23,34 @@ pub(crate) enum Transition {
     ExpireHold,
     DropExpiredNotices,
     /// The node no longer awaits its preflight check, for the given reason.
-    SkipPreflight(&'static str),
-    /// Creates an operation, which replaces the node's current operation, if any.
-    Create(Need),
+    SkipPreflight(String),
+    /// Creates an operation with these steps, which replaces the node's current operation, if any.
+    Create(Need, Vec<Step>),
     /// Changes the current operation's main step, for example to a more disruptive repair.
-    Replan(Need),
+    Replan(Need, Vec<Step>),
     /// Updates the current operation's reason without changing its steps.
     Restate(Need),
     /// Notes that the current step was started outside the operation.
     MarkStarted,
     /// Starts, suspends or resumes the countdowns of the operation's drain and of dead work.
-    Count(Option<DrainRequest>, DrainRequest),
+    Count(Countdowns),
     Conclude(StepResult, String),
     Block(String),
     Finish(OperationState, String),
 }
 
 impl FleetState {
-    /// Returns whether a `RefreshNodes` proposal would change the node.
+    /// Returns whether the node has a change due, which [`FleetState::due_changes`] proposes.
     pub fn needs_refresh(&self, node: &Node, now: LogTime) -> bool {
         self.next_transition(node, now).is_some() || !self.project(node, now).is_current(node)
     }
 
     pub(crate) fn next_transition(&self, node: &Node, now: LogTime) -> Option<Transition> {
         if self.is_leaving(node) {
-            return node.operation().and_then(|operation| leaving(self, node, operation));
+            let next = node.operation().and_then(|operation| leaving(self, node, operation));
+            // A job can delay a termination, and then has the time that its clocks give it.
+            let counts = self.supports(Feature::LeaderPlans) && !node.is_gone();
+            return next.or_else(|| self.next_count(node, now).filter(|_| counts));
         }
         if node.operator_hold().and_then(|hold| hold.until).is_some_and(|until| until <= now) {
             return Some(Transition::ExpireHold);
@@ -56,11 +59,11 @@ impl FleetState {
             return Some(transition);
         }
         if let Some(reason) = self.preflight_exemption(node) {
-            return Some(Transition::SkipPreflight(reason));
+            return Some(Transition::SkipPreflight(reason.to_owned()));
         }
         let next = match node.operation() {
             Some(operation) => self.progress(node, operation, now),
-            None => self.need(node, now).map(Transition::Create),
+            None => self.need(node, now).map(|need| self.creation(node, need)),
         };
         let has_expired = node.conditions().iter().any(|one| one.is_expired(now));
         next.or(has_expired.then_some(Transition::DropExpiredNotices))
@@ -68,11 +71,30 @@ impl FleetState {
     }
 
     fn next_count(&self, node: &Node, now: LogTime) -> Option<Transition> {
-        let operation = self.supports(Feature::Occupancy).then(|| node.operation())?;
-        let drain = operation.and_then(|one| self.counted_drain(node, one, now));
-        let dead_work = self.counted_dead_work(node, now);
-        let stored = (operation.and_then(|one| one.drain), node.lifecycle().dead_work);
-        (stored != (drain, dead_work)).then_some(Transition::Count(drain, dead_work))
+        let due = self.supports(Feature::Occupancy).then(|| self.counted(node, now))?;
+        (due != node.countdowns()).then_some(Transition::Count(due))
+    }
+
+    fn creation(&self, node: &Node, need: Need) -> Transition {
+        let (need, plan) = self.first_plan(node, need);
+        Transition::Create(need, plan)
+    }
+
+    /// Returns the goal that `need` has on this node, and the steps of a new operation for it.
+    pub(crate) fn first_plan(&self, node: &Node, need: Need) -> (Need, Vec<Step>) {
+        let is_orphan = need.cause == Cause::Orphan;
+        let goal = if is_orphan { need.goal } else { self.goal_for(node, need.goal) };
+        let need = Need { goal, ..need };
+        let plan = self.steps(node, &need);
+        (need, plan)
+    }
+
+    fn replanning(&self, node: &Node, operation: &Operation, need: Need) -> Transition {
+        let mut plan = self.steps(node, &need);
+        if operation.drain.is_some() && operation.has_done(Step::Drain) {
+            plan.retain(|step| *step != Step::Drain);
+        }
+        Transition::Replan(need, plan)
     }
 
     /// Returns whether the node's machine is terminated or about to be.
@@ -87,7 +109,10 @@ impl FleetState {
             None if self.is_member(node) => node.pool_since,
             None => return None,
         };
-        let has_failed = node.operation().is_some_and(|one| one.step() == Some(Step::Terminate));
+        let has_failed = node.operation().is_some_and(|one| {
+            one.step() == Some(Step::Terminate)
+                || (one.cause == Cause::Preflight && one.step() == Some(Step::Drain))
+        });
         if self.spec_of(node).is_none_or(|spec| spec.preflight.is_empty()) {
             Some("the pool no longer has a preflight check")
         } else if since.as_ms() < self.restored_ms && !has_failed {
@@ -112,7 +137,7 @@ impl FleetState {
         if let Some(need) = &most_urgent
             && self.may_take_over(node, need.cause, now)
         {
-            return most_urgent.map(Transition::Create);
+            return most_urgent.map(|need| self.creation(node, need));
         }
         let own = most_urgent.clone().filter(|need| need.cause == operation.cause);
         let own = own.or_else(|| self.need_of(node, operation.cause, now));
@@ -128,7 +153,7 @@ impl FleetState {
         }
         if let Some(reason) = self.obsolescence(node, operation, own.as_ref(), now) {
             return Some(match most_urgent.filter(|need| need.cause != operation.cause) {
-                Some(need) => Transition::Create(need),
+                Some(need) => self.creation(node, need),
                 None => Transition::Finish(OperationState::Canceled, reason.to_owned()),
             });
         }
@@ -138,7 +163,7 @@ impl FleetState {
             && operation.drain.is_some_and(|drain| drain.deadline.is_some())
             && own.is_some()
         {
-            return own.map(Transition::Create);
+            return own.map(|need| self.creation(node, need));
         }
         let is_open = operation.command.is_none() && step != Step::Verify;
         let is_firm = operation.cause == Cause::Fault && self.is_committed(node, operation);
@@ -146,7 +171,10 @@ impl FleetState {
             if is_firm { need.goal > operation.goal } else { need.goal != operation.goal }
         };
         match own? {
-            need if is_open && differs(&need) => Some(Transition::Replan(need)),
+            need if is_open && differs(&need) => Some(self.replanning(node, operation, need)),
+            need if self.supports(Feature::LeaderPlans) && self.lacks_drain(node, operation) => {
+                Some(self.replanning(node, operation, need))
+            }
             // The operation's reason must describe the node's earliest cloud interruption notice.
             need if need.cause == Cause::Interruption
                 && truncated(&need.reason, MAX_REASON_BYTES) != &*operation.reason =>
@@ -214,6 +242,38 @@ impl FleetState {
             || self.instance_of(node).is_some_and(|instance| instance.is_being_replaced())
     }
 
+    /// Returns whether a lost node's operation was planned without the drain that it needs now,
+    /// because the feature level or the configuration has changed. It would wait without a deadline.
+    #[doc(hidden)]
+    pub fn lacks_drain(&self, node: &Node, operation: &Operation) -> bool {
+        operation.cause == Cause::Unreachable
+            && operation.hand_over.is_none()
+            && operation.started_at.is_none()
+            && operation.drain.is_none()
+            && !operation.plan.contains(&Step::Drain)
+            && operation.plan.iter().any(|step| step.ends_work())
+            && self.is_drained_when_lost(node)
+    }
+
+    /// Returns whether the repair of a fault that has cleared goes on.
+    fn outlasts_fault(&self, node: &Node, operation: &Operation) -> bool {
+        if !self.supports(Feature::LeaderPlans) {
+            return self.is_committed(node, operation) && !self.awaits_idle_gpus(node, operation);
+        }
+        // The agent may be running the command. It has no permit to end a job.
+        if operation.command.is_some() {
+            return node.reports_gpu_processes() || !self.awaits_idle_gpus(node, operation);
+        }
+        if operation.has_done(Step::Drain) {
+            let is_free =
+                node.administrative.unfinished_drain().is_none() && operation.attempts == 0;
+            return is_free || operation.has_tried_repair();
+        }
+        let old = self.instance_of(node).filter(|one| one.is_being_replaced());
+        let new = old.and_then(|old| self.instance(old.replaced_by.as_ref()?.as_str()));
+        new.is_some_and(|new| new.created_at >= operation.created_at)
+    }
+
     /// Returns whether a reboot is pending on a node that has no workload system to confirm its
     /// drain. The node's jobs may still be running.
     fn awaits_idle_gpus(&self, node: &Node, operation: &Operation) -> bool {
@@ -266,12 +326,7 @@ impl FleetState {
                 Some("the scheduler no longer reports the node as down")
             }
             Cause::Unreachable => Some("the node sends heartbeats again"),
-            Cause::Fault
-                if self.is_committed(node, operation)
-                    && !self.awaits_idle_gpus(node, operation) =>
-            {
-                None
-            }
+            Cause::Fault if self.outlasts_fault(node, operation) => None,
             Cause::Fault if node.conditions().iter().any(|one| one.is_unknown) => {
                 Some("the node no longer has a confirmed fault, but a health check is inconclusive")
             }
@@ -323,7 +378,7 @@ impl FleetState {
             _ => true,
         };
         match need {
-            Some(need) => Transition::Replan(need),
+            Some(need) => self.replanning(node, operation, need),
             None if persists => Transition::Finish(OperationState::Failed, outcome),
             None => Transition::Finish(
                 OperationState::Canceled,

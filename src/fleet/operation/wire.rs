@@ -2,15 +2,16 @@
 
 use navarch_proto::{
     api::{NodeCondition, NodeHold, OperationInfo, OperationStep},
-    fleet::{Witness, not_ready::Verdict},
+    fleet::not_ready::Verdict,
 };
 
 use super::{
+    decision::{Decision, Obstacle, Wait},
     gate::{Gate, GateRule},
     model::{Cause, Operation, OperationState, Step},
+    repair_action::RepairAction,
 };
 use crate::{
-    compat::feature::Feature,
     health::condition::Condition,
     node::{liveness::Liveness, model::Node, scheduling_state::SchedulingState},
     pool::mode::{Mode, Restriction},
@@ -133,12 +134,12 @@ impl FleetState {
         let Some((node, step)) = node.zip(operation.step()) else { return info };
         info.pool = node.pool.as_ref().map(ToString::to_string).unwrap_or_default();
         info.step = step.to_string();
-        let replacement = self.instance_of(node).and_then(|one| one.replaced_by.as_ref());
-        let is_running = match step {
-            Step::LaunchReplacement => replacement.is_some(),
-            _ => operation.started_at.is_some(),
+        let wait = match gate.decide(node, None) {
+            Decision::Wait(wait) => Some(wait),
+            Decision::Nothing | Decision::Act { .. } => None,
         };
-        if is_running {
+        let is_draining = step == Step::Drain && operation.started_at.is_some();
+        if is_draining || wait.as_ref().is_some_and(|one| one.on == Obstacle::Result) {
             let (message, deadline) = self.activity(node, operation, step);
             if operation.state != OperationState::Blocked || operation.message.is_empty() {
                 info.message = message;
@@ -153,22 +154,39 @@ impl FleetState {
         if operation.state == OperationState::Running {
             "waiting".clone_into(&mut info.state);
         }
-        // Only the leader knows the node's work, which it names in `waits_for`.
-        let is_observed = operation.cause == Cause::Unreachable || step.ends_work();
-        let witness = if is_observed { Witness::Idle } else { Witness::Unspecified };
-        if step.ends_work() && !operation.waits_for.is_empty() {
-            let deadline = self.operation_deadline(node, operation, gate.now());
-            info.deadline = deadline.map(LogTime::to_timestamp);
-        }
-        (info.message, info.next_at) = match gate.check(node, step, witness) {
-            Err(denial) if let Some(plan) = self.withheld_plan(node, operation, denial.rule) => {
-                (format!("would run {plan}, but {denial}"), None)
-            }
-            Err(denial) => (denial.reason, denial.until.map(LogTime::to_timestamp)),
-            Ok(_) if operation.waits_for.is_empty() => (format!("{step} is about to start"), None),
-            Ok(_) => (operation.waits_for.to_string(), None),
+        let Some(Wait { on, until, .. }) = wait else {
+            return OperationInfo { message: format!("{step} is about to start"), ..info };
         };
+        let until = until.map(LogTime::to_timestamp);
+        match on {
+            Obstacle::Gate(denial)
+                if let Some(plan) = self.withheld_plan(node, operation, denial.rule) =>
+            {
+                let note = self.unallowed_repair(node, operation).unwrap_or_default();
+                info.message = format!("would run {plan}, but {denial}{note}");
+            }
+            Obstacle::Gate(denial) => (info.message, info.next_at) = (denial.reason, until),
+            Obstacle::Work(text) | Obstacle::Leader(text) => {
+                (info.message, info.deadline) = (text, until)
+            }
+            Obstacle::Result => {}
+        }
         info
+    }
+
+    /// Names a milder repair that would come first if the node's agent allowed it.
+    fn unallowed_repair(&self, node: &Node, operation: &Operation) -> Option<String> {
+        let least = node.faults().map(Condition::least_repair).max()?;
+        let repair = [RepairAction::ResetGpu, RepairAction::Reboot].into_iter().find(|one| {
+            least <= *one
+                && Step::of_repair(*one) < operation.goal
+                && self.enables_repair(node, *one)
+                && !node.allows_repair(*one)
+        });
+        let name = repair.filter(|_| operation.cause == Cause::Fault)?.name();
+        Some(format!(
+            "; {name} would be tried first if the agent allowed it with `--diagnostic {name}=PROGRAM`"
+        ))
     }
 
     /// Lists what Navarch would do to the node, if a pool's mode is the rule that stops it.
@@ -197,6 +215,34 @@ impl FleetState {
         let note = stop.map(|why| format!("; the drain's deadline is suspended: {why}"));
         let text = format!("waiting for {work} to end{}", note.unwrap_or_default());
         (text, deadline)
+    }
+
+    /// Describes a step that the agent performs on idle GPUs, and whose command `expires`.
+    fn agent_activity(
+        &self,
+        node: &Node,
+        operation: &Operation,
+        step: Step,
+        expires: Option<LogTime>,
+    ) -> (String, Option<LogTime>) {
+        let work = node.scheduler.as_ref().map_or("", |status| &status.waits_for);
+        let may_wait = !node.is_lost() && !self.is_past_deadline(node, self.log_time());
+        if may_wait && !work.is_empty() && node.administrative.unfinished_drain().is_some() {
+            return self.drain_activity(node, operation, work);
+        }
+        let action = match step {
+            Step::Reboot if node.is_lost() => "the machine to return from its reboot",
+            Step::Reboot => "the agent to reboot the machine",
+            Step::ResetGpu => "the agent to reset the GPUs",
+            _ => "the agent to finish the rollout's program",
+        };
+        // An agent that reports no processes waits for them itself.
+        if may_wait && step != Step::Run && !node.reports_gpu_processes() {
+            let of_jobs = self.operation_deadline(node, operation, self.log_time());
+            let text = format!("waiting for {action}, once the GPUs are idle");
+            return (text, of_jobs.into_iter().chain(expires).min());
+        }
+        (format!("waiting for {action}"), expires)
     }
 
     /// Describes a running step, and returns its deadline.
@@ -228,13 +274,11 @@ impl FleetState {
                 let text = "waiting until no process uses the GPUs".to_owned();
                 return (text, operation.drain.and_then(|drain| drain.deadline));
             }
-            (Step::Run, _) => "waiting for the agent to finish the rollout's program",
+            (Step::Run | Step::ResetGpu | Step::Reboot, _) => {
+                return self.agent_activity(node, operation, step, deadline);
+            }
             (Step::Preflight, _) => "waiting for the agent to finish the preflight check",
             (Step::Check, _) => "waiting for the result of the active check",
-            (Step::ResetGpu, _) => "waiting for the agent to reset the GPUs, once they are idle",
-            (Step::Reboot, _) => {
-                "waiting for the agent to reboot the machine, once its GPUs are idle"
-            }
             (Step::Restart, _) => "waiting for the provider to restart the machine",
             (Step::RepairHost, _) => "waiting for the provider to repair the host",
             (Step::AwaitCloud, _) => "waiting for the cloud's announced interruption to end",
@@ -253,13 +297,7 @@ impl FleetState {
             }
             (Step::Terminate, _) => "waiting for the provider to confirm the termination",
         };
-        // While the agent waits for idle GPUs, what matters is when it stops waiting. Level 2 shows
-        // the step's timeout, as release 0.3.0 does.
-        let drain = operation.drain.filter(|_| self.supports(Feature::Occupancy));
-        let of_jobs = drain.and_then(|drain| drain.running_deadline());
-        let of_jobs = of_jobs
-            .filter(|at| matches!(step, Step::ResetGpu | Step::Reboot) && *at > self.log_time());
-        (text.to_owned(), of_jobs.into_iter().chain(deadline).min())
+        (text.to_owned(), deadline)
     }
 }
 

@@ -164,7 +164,9 @@ impl FleetState {
     pub(crate) fn withdrawal(&self, node: &Node) -> Option<Transition> {
         let restriction = self.restriction(node).filter(|one| one.mode() == Mode::Observe)?;
         if node.awaits_preflight {
-            return Some(Transition::SkipPreflight("no preflight check runs in observe mode"));
+            return Some(Transition::SkipPreflight(
+                "no preflight check runs in observe mode".to_owned(),
+            ));
         }
         if node.operator_hold().is_some_and(|hold| hold.owner != HoldOwner::Operator) {
             return Some(Transition::ExpireHold);

@@ -6,11 +6,12 @@ use std::{
     time::Duration,
 };
 
-use super::model::{Problem, ProblemKind, shell_word};
+use super::model::{MAX_NAMED, Problem, ProblemKind, shell_word};
 use crate::{
     breaker::model::{Breaker, BreakerCounts, BreakerKey, BreakerScope},
     ids::NodeId,
     state::FleetState,
+    text::some_of,
     time::LogTime,
 };
 
@@ -49,7 +50,29 @@ pub(super) fn problems(fleet: &FleetState, now: LogTime) -> Vec<Problem> {
         let problem = Problem { nodes: open.failed.clone(), is_hidden, ..describe(key, open, now) };
         problem.since(open.breaker.open_since(now)).alert_after(OPEN_FOR)
     };
-    all.iter().map(problem).collect()
+    let mut problems: Vec<_> = all.iter().map(problem).collect();
+    name_other_failures(&all, &mut problems);
+    problems
+}
+
+/// Adds the failed nodes that only a hidden breaker covers to the problem that stands for it.
+fn name_other_failures(all: &OpenBreakers<'_>, problems: &mut [Problem]) {
+    let shown = problems.iter().filter(|one| !one.is_hidden);
+    let mut named: BTreeSet<NodeId> = shown.flat_map(|one| one.nodes.iter().cloned()).collect();
+    for (key, open) in all {
+        let keys: BTreeSet<_> = open.overlapping.iter().map(problem_key).collect();
+        let Some(host) = problems.iter_mut().find(|one| !one.is_hidden && keys.contains(&one.key))
+        else {
+            continue;
+        };
+        let others: Vec<_> = open.failed.iter().filter(|id| named.insert((*id).clone())).collect();
+        if !others.is_empty() {
+            let names = some_of(&others, MAX_NAMED);
+            host.text +=
+                &format!("; the circuit breaker of {key:#} also stops the repair of {names}");
+            host.nodes.extend(others.into_iter().cloned());
+        }
+    }
 }
 
 /// Returns the open breakers. This scans the nodes if there is one.
@@ -108,18 +131,19 @@ fn describe(key: &BreakerKey, open: &Open<'_>, now: LogTime) -> Problem {
         open.breaker.reason(now)
     );
     let is_calm = open.breaker.opening.as_ref().is_some_and(|trip| trip.calm_since.is_some());
+    let override_advice;
     let (remedy, next) = match key.scope {
         _ if is_calm => {
             ("few nodes are failing now, so it will close", "navarch breaker list".to_owned())
         }
-        BreakerScope::Domain => (
-            "check its power and network, and override the breaker only if the machines are \
-             really gone",
-            Problem::command(
-                "breaker override --overlapping --for 1h --reason gone domain",
-                &key.name,
-            ),
-        ),
+        BreakerScope::Domain => {
+            let verb = "breaker override --overlapping --for 1h --reason gone domain";
+            let command = Problem::command(verb, &key.name);
+            override_advice = format!(
+                "check its power and network; only if the machines are really gone, run `{command}`"
+            );
+            (override_advice.as_str(), FAILED.to_owned())
+        }
         BreakerScope::Pool if !key.name.is_empty() => {
             ("look for a common cause", format!("{FAILED} --pool={}", shell_word(&key.name)))
         }

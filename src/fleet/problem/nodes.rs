@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use navarch_proto::fleet::{MachineActivity, Witness};
+use navarch_proto::fleet::MachineActivity;
 
 use super::model::{Problem, ProblemKind};
 use crate::{
@@ -11,6 +11,7 @@ use crate::{
     health::condition::{Condition, ConditionSource},
     node::{liveness::Liveness, model::Node, state::NodeState},
     operation::{
+        decision::{Decision, Obstacle, Wait},
         gate::{Gate, GateRule},
         hold::HoldOwner,
         model::{Cause, Operation, OperationState, Step},
@@ -39,9 +40,15 @@ const SHUTDOWN_MS: u64 = 600_000;
 pub(super) fn problems(fleet: &FleetState, now: LogTime) -> Vec<Problem> {
     let (mut all, mut gate) = (Vec::new(), fleet.gate(now));
     for (node, operation) in fleet.operations() {
-        let problem = blocked(node, operation).or_else(|| stopped(&mut gate, node, operation));
+        let wait = match gate.decide(node, None) {
+            Decision::Wait(wait) => Some(wait),
+            Decision::Nothing | Decision::Act { .. } => None,
+        };
+        let problem = blocked(node, operation);
+        let problem = problem.or_else(|| stopped(&gate, node, operation, wait.as_ref()?));
         let problem = problem.or_else(|| without_agent(node, operation, now));
-        all.extend(problem.or_else(|| retrying(node, operation, now)));
+        let waits_for_work = wait.is_some_and(|one| matches!(one.on, Obstacle::Work(_)));
+        all.extend(problem.or_else(|| retrying(node, operation, now).filter(|_| !waits_for_work)));
         match operation.hand_over {
             Some(_) => all.extend(with_owner(node, operation, now)),
             None => all.extend(protection_ending(fleet, node, now)),
@@ -130,13 +137,11 @@ fn step_since(operation: &Operation) -> LogTime {
 }
 
 /// Reports a node that stays out of service until an operator lifts a safeguard.
-fn stopped(gate: &mut Gate<'_>, node: &Node, operation: &Operation) -> Option<Problem> {
-    let is_due = |step: &Step| operation.started_at.is_none() || *step == Step::Drain;
-    let step = operation.step().filter(is_due)?;
+fn stopped(gate: &Gate<'_>, node: &Node, operation: &Operation, wait: &Wait) -> Option<Problem> {
     if !node.state(false).is_out_of_service() || is_in_maintenance(node) {
         return None;
     }
-    let denial = gate.check(node, step, Witness::Unspecified).err()?;
+    let denial = wait.denial()?;
     let lasting = match denial.rule {
         GateRule::Suspended if gate.fleet().adoption().is_some() => LONG,
         GateRule::Observe => Duration::ZERO,
@@ -173,8 +178,7 @@ fn protection_ending(fleet: &FleetState, node: &Node, now: LogTime) -> Option<Pr
             node.id,
             ends.to_timestamp()
         );
-        let problem = Problem::of_node(ProblemKind::MaintenanceEnding, node, text);
-        problem.with_next(Problem::command("cordon", node.id.as_str())).since(since)
+        Problem::of_node(ProblemKind::MaintenanceEnding, node, text).since(since)
     })
 }
 

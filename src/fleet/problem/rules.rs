@@ -33,7 +33,12 @@ pub(super) fn problems(fleet: &FleetState, now: LogTime) -> Vec<Problem> {
     if fleet.adoption().is_some() {
         let text = "the fleet was restored from a snapshot and is paused in adopt mode until an \
              operator has reviewed it";
-        all.push(Problem::new(ProblemKind::Adoption, "", text, "navarch snapshot end-adoption"));
+        all.push(Problem::new(
+            ProblemKind::Adoption,
+            "",
+            text,
+            "navarch snapshot end-adoption --dry-run",
+        ));
     }
     all.extend(old_backup(fleet, now));
     all.extend(failing_rules(fleet, now));

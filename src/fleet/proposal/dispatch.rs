@@ -19,14 +19,15 @@ use crate::{
     incident::{self, apply::follow},
     instance::apply::{
         adopt_machine, fail_instance, keep_instance, record_boot, record_orphan, record_purchase,
-        record_termination, request_instance, terminate_instance,
+        record_termination, request_instance, terminate_instance, withdraw_termination,
     },
     node::apply::{
         acknowledge_command, clear_lost, declare_lost, expire_commands, forget_node,
         hand_out_commands, mark_delivered, queue_command, record_digest, register_node,
     },
     operation::apply::{
-        accept_drain, finish_drain, holds, lifecycle, refuse_drain, requests, stale_drains, steps,
+        accept_drain, finish_drain, holds, lifecycle, plans, refuse_drain, requests, stale_drains,
+        steps,
     },
     outcome::Refusal,
     pause,
@@ -79,7 +80,7 @@ pub(crate) fn apply(
     if has_countdowns && can_stop_operations {
         jobs::recount(state, context);
     }
-    Ok(accepted)
+    Ok(Accepted { changed_nodes: context.take_changed_nodes(), ..accepted })
 }
 
 #[expect(clippy::too_many_lines, reason = "a table with one line for each kind of proposal")]
@@ -91,6 +92,10 @@ pub(crate) fn dispatch(
     match kind {
         Kind::CreateOperation(proposal) => requests::create(proposal, state, context),
         Kind::AdvanceOperation(proposal) => steps::advance(&proposal, state, context),
+        Kind::ChangeOperations(proposal) => plans::apply(&proposal, state, context),
+        Kind::WithdrawTermination(proposal) => {
+            withdraw_termination::apply(&proposal, state, context)
+        }
         Kind::RefreshNodes(proposal) => requests::refresh(&proposal, state, context),
         Kind::CancelOperation(proposal) => requests::cancel(&proposal, state, context),
         Kind::RetryOperation(proposal) => requests::retry(proposal, state, context),

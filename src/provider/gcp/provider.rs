@@ -201,6 +201,7 @@ impl GcpProvider {
         match reply.status {
             StatusCode::OK => {
                 let instance: Instance = Kind::Read.decode_proto(&reply)?;
+                self.stopped.record(&instance.name, instance.is_stopped());
                 Ok(Some(instance.into_machine(self.options())))
             }
             _ if is_missing(&reply) => Ok(None),

@@ -1,7 +1,7 @@
 //! Describes a node's repair or other operation, or why a faulty node has none, from feature level
 //! 2 on.
 
-use navarch_fleet::{FleetState, LogTime, Node, Step};
+use navarch_fleet::{Decision, FleetState, LogTime, Node, Remedy, Step};
 use navarch_proto::api::{Finding, OperationInfo, OperationStep};
 
 use super::lines::{finding, log_time, relative_to, when};
@@ -28,7 +28,11 @@ pub(crate) fn findings(fleet: &FleetState, node: &Node, now: LogTime) -> Vec<Fin
     let mut findings = vec![finding("operation", headline)];
     let done = info.steps.iter().take(operation.done.len());
     findings.extend(done.map(|step| finding("finished step", finished(step, now))));
-    findings.extend(operation.step().map(|_| finding("current step", current(&info, now))));
+    let remedy = match gate.decide(node, None) {
+        Decision::Wait(wait) => wait.remedy,
+        Decision::Nothing | Decision::Act { .. } => None,
+    };
+    findings.extend(operation.step().map(|_| finding("current step", current(&info, remedy, now))));
     findings
         .extend(info.jobs.iter().map(|job| finding("job", navarch_fleet::describe_outcome(job))));
     findings.extend(later_steps(&info).map(|steps| finding("next steps", steps)));
@@ -43,7 +47,7 @@ fn finished(step: &OperationStep, now: LogTime) -> String {
 }
 
 /// Describes what the current step of a node operation does or waits for, and until when.
-fn current(info: &OperationInfo, now: LogTime) -> String {
+fn current(info: &OperationInfo, remedy: Option<Remedy>, now: LogTime) -> String {
     let mut parts = vec![format!("{}: {}", info.step, info.message)];
     parts.extend(
         (info.attempts > 0)
@@ -53,9 +57,7 @@ fn current(info: &OperationInfo, now: LogTime) -> String {
     parts.extend(
         info.deadline.as_ref().map(|at| format!("the deadline is {}", when(log_time(at), now))),
     );
-    if info.attempts > 0 && info.next_at.is_some() {
-        parts.push(format!("`navarch operation retry {}` skips the retry delay", info.id));
-    }
+    parts.extend(remedy.map(|one| one.to_string()).filter(|text| !info.message.contains(text)));
     parts.join("; ")
 }
 

@@ -218,8 +218,15 @@ async fn resuming_a_pool_warns_about_drain_deadlines_that_passed_during_the_paus
     let operation_id = request(&store, "m2", "operator", "replace");
     for (step, change) in [("launch-replacement", Change::Skip), ("drain", Change::Start)] {
         let (node_id, step, change) = ("m2".to_owned(), step.to_owned(), change.into());
-        let advance =
-            AdvanceOperation { operation_id, node_id, step, change, ..Default::default() };
+        let node_revision = store.view().fleet.node("m2").unwrap().revision.0;
+        let advance = AdvanceOperation {
+            operation_id,
+            node_id,
+            step,
+            change,
+            node_revision,
+            ..Default::default()
+        };
         accept(&store, Kind::AdvanceOperation(advance));
     }
     let warnings = |paused: bool, minutes: u64| {

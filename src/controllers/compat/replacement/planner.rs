@@ -13,8 +13,8 @@ use super::{
 };
 use crate::{
     breaker::{breaker_check::BreakerCheck, failure_ratios::FEW},
+    compat::corrections,
     instance::launch::{launch_planner::LaunchPlanner, shortage::above_target},
-    operation::corrections,
     reasons::truncate_reason,
 };
 

@@ -1,6 +1,8 @@
 //! Builds the proposals that follow a drain's progress, for every kind of workload system.
 
-use navarch_fleet::{Feature, FleetState, LogTime, Node, Observed, Occupancy, SchedulingState};
+use navarch_fleet::{
+    Feature, FleetState, LogTime, Node, Observed, Occupancy, SchedulingState, Step,
+};
 use navarch_proto::fleet::{AcceptDrain, FinishDrain, ReopenDrain, proposal::Kind};
 
 use crate::compat;
@@ -17,12 +19,12 @@ pub(crate) fn conclude(
     let SchedulingState::Draining(drain) = node.administrative else { return None };
     match (&seen.occupancy, drain.drained) {
         (Occupancy::Free, false) => Some(finish(node, why_free)),
-        // Navarch's own programs may use the GPUs, and a forced termination waits for nothing.
+        // Navarch's own checks use the GPUs.
         (Occupancy::Busy(_), true) => {
-            let is_open = node.operation().is_none_or(|one| one.command.is_none())
-                && fleet
-                    .instance_of(node)
-                    .is_none_or(|one| one.is_live() || node.terminates_if_free());
+            let is_checked = node.operation().is_some_and(|one| {
+                one.command.is_some() && matches!(one.step(), Some(Step::Check | Step::Preflight))
+            });
+            let is_open = !is_checked && fleet.can_reopen_drain(node);
             let (node_id, node_revision) = (node.id.to_string(), node.revision.0);
             let reopen = ReopenDrain { node_id, node_revision, work: seen.occupancy.work() };
             (fleet.supports(Feature::Occupancy) && is_open).then_some(Kind::ReopenDrain(reopen))

@@ -107,6 +107,8 @@ fn required_mode(kind: &Kind) -> RequiredMode {
         | Kind::CreateOperation(_)
         | Kind::AdvanceOperation(_)
         | Kind::RefreshNodes(_)
+        | Kind::ChangeOperations(_)
+        | Kind::WithdrawTermination(_)
         | Kind::CancelOperation(_)
         | Kind::RetryOperation(_)
         | Kind::AdvanceRollout(_)

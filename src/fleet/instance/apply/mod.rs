@@ -14,3 +14,4 @@ pub(crate) mod record_termination;
 pub(crate) mod relaunches;
 pub(crate) mod request_instance;
 pub(crate) mod terminate_instance;
+pub(crate) mod withdraw_termination;

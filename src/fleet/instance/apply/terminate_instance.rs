@@ -47,7 +47,7 @@ pub(crate) fn apply(
         && is_news
     {
         jobs::note_termination(state, &node, proposal.witness());
-        jobs::record_ended(state, context, &node, &proposal.jobs, &proposal.reason);
+        jobs::put_at_stake(state, context, &node, &proposal.jobs, &proposal.reason);
     }
     Ok(shared::accepted_instance(state, instance.id.as_str()))
 }

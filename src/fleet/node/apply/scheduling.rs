@@ -81,5 +81,6 @@ pub(crate) fn terminate_node(
     }
     if let Ok(next) = node.administrative.next(SchedulingStep::Terminate) {
         set_administrative(state, context, &node, next, reason, EventKind::NodeTerminated);
+        crate::scheduler::apply::jobs::record_ended(state, context, id.as_str());
     }
 }

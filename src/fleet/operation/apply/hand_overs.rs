@@ -7,6 +7,7 @@ use super::{
     operations, results,
 };
 use crate::{
+    compat::feature::Feature,
     event::Context,
     health::condition::{Condition, ConditionSource},
     instance::apply::fail_instance,
@@ -18,6 +19,7 @@ use crate::{
         need::Need,
     },
     outcome::Refusal,
+    scheduler::apply::jobs,
     state::FleetState,
 };
 
@@ -102,12 +104,14 @@ pub(super) fn follow_step(
         }
         _ => return,
     };
+    // An agent can report a fault in the same millisecond in which it registers.
+    let margin_ms = u64::from(!state.supports(Feature::Effects));
     edit(state, id, |lifecycle| {
         if next == Step::Verify {
-            let booted_at = lifecycle.rebooted_at.unwrap_or_default();
+            let new_from = lifecycle.rebooted_at.unwrap_or_default().plus_ms(margin_ms);
             lifecycle
                 .conditions
-                .retain(|one| one.source != ConditionSource::Event || one.last_seen > booted_at);
+                .retain(|one| one.source != ConditionSource::Event || one.last_seen >= new_from);
         }
         let Some(operation) = &mut lifecycle.operation else { return };
         operation.plan = vec![next];
@@ -129,6 +133,7 @@ pub(crate) fn end_with_removal(
     if node.hand_over().is_none() {
         return operations::finish(state, context, id, OperationState::Canceled, reason);
     }
+    jobs::record_ended(state, context, id);
     for step in [Step::HandOver, Step::AwaitOwner] {
         let Some(node) = state.nodes.get(id).cloned() else { return };
         if node.operation().and_then(|one| one.step()) == Some(step) {

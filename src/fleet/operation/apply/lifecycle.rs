@@ -1,5 +1,5 @@
-//! Applies the transitions that follow a change of a node's conditions, holds or operation. Each
-//! handler changes the records and then calls [`settle`].
+//! Follows a change of a node's conditions, holds or operation. Each handler changes the records and
+//! then calls [`settle`]. Below feature level 4, that also plans the node's operation.
 
 use std::{mem::discriminant, sync::Arc};
 
@@ -23,7 +23,7 @@ use crate::{
 };
 
 /// Maximum lifecycle changes of one node per log entry. The longest real sequence has six.
-const MAX_TRANSITIONS: usize = 16;
+pub(super) const MAX_TRANSITIONS: usize = 16;
 
 /// Applies the pending lifecycle transitions of every node named in the current entry's events.
 pub(crate) fn settle_affected(state: &mut FleetState, context: &mut Context<'_>) {
@@ -87,7 +87,7 @@ pub(crate) struct Note {
     pub(crate) reason: String,
 }
 
-/// Creates, advances or ends the node's operation as needed, and recomputes the node's status.
+/// Recomputes the node's status, and has its operation planned again.
 pub(crate) fn settle(state: &mut FleetState, context: &mut Context<'_>, id: &str) {
     if let Some(before) = state.nodes.get(id).filter(|_| state.has_operations()).cloned()
         && (before.lifecycle.is_some() || before.awaits_preflight || before.wants_attention())
@@ -103,15 +103,40 @@ pub(crate) fn settle_from(
     before: &Node,
     mut note: Note,
 ) {
+    if !state.supports(Feature::LeaderPlans) {
+        follow_rules(state, context, before.id.as_str(), &mut note);
+    }
+    conclude_change(state, context, before, note);
+}
+
+/// Performs the transitions that are due for a node, and returns them.
+pub(crate) fn follow_rules(
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+    id: &str,
+    note: &mut Note,
+) -> Vec<Transition> {
+    let mut done = Vec::new();
+    while done.len() < MAX_TRANSITIONS
+        && let Some(node) = state.nodes.get(id)
+        && let Some(transition) = state.next_transition(node, context.now)
+    {
+        done.push(transition.clone());
+        perform(state, context, id, transition, note);
+    }
+    done
+}
+
+/// Updates what depends on a node's lifecycle. `before` is the node's previous record.
+pub(super) fn conclude_change(
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+    before: &Node,
+    mut note: Note,
+) {
     let id = before.id.as_str();
-    for _ in 0..MAX_TRANSITIONS {
-        let Some(node) = state.nodes.get(id).cloned() else { return };
-        let Some(transition) = state.next_transition(&node, context.now) else { break };
-        if let Some(reason) = perform(state, context, &node, transition)
-            && note.reason.is_empty()
-        {
-            note.reason = reason;
-        }
+    if state.supports(Feature::LeaderPlans) {
+        context.note_change(id);
     }
     if let Some(operation) = before.operation() {
         let reason = match operation.cause {
@@ -152,18 +177,25 @@ pub(crate) fn keep_machine(
     }
 }
 
-/// Applies one lifecycle change. Returns its reason if it may return the node to service.
-fn perform(
+/// Applies one lifecycle change. The first one that may return the node to service gives `note` its
+/// reason.
+pub(super) fn perform(
     state: &mut FleetState,
     context: &mut Context<'_>,
-    node: &Node,
+    id: &str,
     transition: Transition,
-) -> Option<String> {
-    let (id, now) = (node.id.as_str(), context.now);
+    note: &mut Note,
+) {
+    let (Some(node), now) = (&state.nodes.get(id).cloned(), context.now) else { return };
+    let mut explain = |reason: &str| {
+        if note.reason.is_empty() {
+            reason.clone_into(&mut note.reason);
+        }
+    };
     match transition {
         Transition::ExpireHold => {
             edit(state, id, |lifecycle| holds::release(lifecycle, now));
-            return Some("the cordon has expired".to_owned());
+            explain("the cordon has expired");
         }
         Transition::DropExpiredNotices => {
             edit(state, id, |lifecycle| lifecycle.conditions.retain(|one| !one.is_expired(now)));
@@ -171,28 +203,29 @@ fn perform(
         Transition::SkipPreflight(reason) => {
             state.nodes.update(id, |record| record.awaits_preflight = false);
             if node.operation().is_some_and(|one| one.cause == Cause::Preflight) {
-                operations::finish(state, context, id, OperationState::Canceled, reason);
+                operations::finish(state, context, id, OperationState::Canceled, &reason);
             }
-            return Some(reason.to_owned());
+            explain(&reason);
         }
-        Transition::Create(need) => drop(operations::create(state, context, node, need)),
-        Transition::Replan(need) => operations::replan(state, context, node, need),
+        Transition::Create(need, plan) => drop(operations::begin(state, context, node, need, plan)),
+        Transition::Replan(need, plan) => operations::replan(state, context, node, &need, plan),
         Transition::Restate(need) => operations::restate(state, id, &need),
         Transition::MarkStarted => edit_operation(state, id, |one| one.started_at = Some(now)),
-        Transition::Count(drain, dead_work) => edit(state, id, |lifecycle| {
-            lifecycle.operation.iter_mut().for_each(|operation| operation.drain = drain);
-            lifecycle.dead_work = dead_work;
+        Transition::Count(due) => edit(state, id, |lifecycle| {
+            // Only a step that has passed the gate starts a drain.
+            let drain = lifecycle.operation.as_mut().and_then(|one| one.drain.as_mut());
+            drain.into_iter().zip(due.drain).for_each(|(stored, due)| *stored = due);
+            (lifecycle.dead_work, lifecycle.clocks) = (due.dead_work, due.clocks);
         }),
         Transition::Conclude(result, message) => {
-            results::conclude(state, context, node, result, &message)
+            results::conclude(state, context, node, result, &message);
         }
         Transition::Block(reason) => results::block(state, context, id, &reason),
         Transition::Finish(end, message) => {
             operations::finish(state, context, id, end, &message);
-            return Some(message);
+            explain(&message);
         }
     }
-    None
 }
 
 /// Stores a node's recomputed status, and emits the events for workload systems and observers.

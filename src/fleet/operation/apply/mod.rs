@@ -6,6 +6,7 @@ pub(crate) mod hand_overs;
 pub(crate) mod holds;
 pub(crate) mod lifecycle;
 pub(crate) mod operations;
+pub(crate) mod plans;
 pub(crate) mod refuse_drain;
 pub(crate) mod requests;
 pub(crate) mod results;

@@ -14,7 +14,7 @@ use crate::{
         need::Need,
     },
     rollout::apply::rollout_turns,
-    scheduler::occupancy::removal::JobRule,
+    scheduler::{apply::jobs, occupancy::removal::JobRule},
     state::FleetState,
     text::stored,
 };
@@ -28,17 +28,26 @@ fn plan_line(plan: &[Step]) -> String {
     plan.iter().map(|step| step.name()).collect::<Vec<_>>().join(", ")
 }
 
-/// Creates an operation. The drain and replacement of the node's current operation continue, but
-/// without their deadline.
+/// Creates an operation that was requested, with the usual steps for its goal.
 pub(crate) fn create(
     state: &mut FleetState,
     context: &mut Context<'_>,
     node: &Node,
     need: Need,
 ) -> OperationId {
-    let is_orphan = need.cause == Cause::Orphan;
-    let goal = if is_orphan { need.goal } else { state.goal_for(node, need.goal) };
-    let need = Need { goal, ..need };
+    let (need, plan) = state.first_plan(node, need);
+    begin(state, context, node, need, plan)
+}
+
+/// Creates an operation. The drain and replacement of the node's current operation continue, but
+/// without their deadline.
+pub(super) fn begin(
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+    node: &Node,
+    need: Need,
+    plan: Vec<Step>,
+) -> OperationId {
     state.last_operation += 1;
     let (id, now, earlier) = (OperationId(state.last_operation), context.now, node.operation());
     if earlier.is_some() {
@@ -56,7 +65,7 @@ pub(crate) fn create(
     let operation = Operation {
         id,
         actor: state.texts.share(context.actor),
-        plan: state.steps(node, &need),
+        plan,
         // The retry delay is kept, so that a lost node whose agent is back can send a heartbeat.
         retry_at: earlier
             .filter(|one| one.attempts == 0 && node.is_lost())
@@ -75,15 +84,17 @@ pub(crate) fn create(
 }
 
 /// Replans a node's operation around the main step, such as a reboot, that `need` requires.
-pub(super) fn replan(state: &mut FleetState, context: &mut Context<'_>, node: &Node, need: Need) {
+pub(super) fn replan(
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+    node: &Node,
+    need: &Need,
+    plan: Vec<Step>,
+) {
     let Some(operation) = node.operation() else { return };
-    let mut plan = state.steps(node, &need);
-    if operation.drain.is_some() && operation.has_done(Step::Drain) {
-        plan.retain(|step| *step != Step::Drain);
-    }
     let replanned = event(EventKind::OperationReplanned, operation, &need.reason);
     context.emit(replanned.change("plan", plan_line(&operation.plan), plan_line(&plan)));
-    restate(state, node.id.as_str(), &need);
+    restate(state, node.id.as_str(), need);
     edit_operation(state, node.id.as_str(), |operation| {
         let stays = operation.step() == plan.first().copied();
         (operation.goal, operation.plan) = (need.goal, plan);
@@ -136,12 +147,16 @@ pub(crate) fn finish(
         None => HoldOwner::Operation(operation.id),
     };
     edit(state, id, |lifecycle| {
-        lifecycle.operation = None;
+        (lifecycle.operation, lifecycle.clocks.own) = (None, DrainRequest::until(None));
         if needs_operator && lifecycle.hold.is_none() {
             let hold = OperatorHold::cordon(&operation.actor, &message, context.now);
             lifecycle.hold = Some(OperatorHold { owner, ..hold });
         }
     });
+    // A request that is on its way can still end the jobs, which the machine's next boot shows.
+    if operation.command.is_none() && !state.is_leaving(&node) {
+        jobs::spare(state, id);
+    }
     rollout_turns::end(state, context, operation, end, &message);
     match operation.cause {
         // Health checks stay out of the bounded history of operations, where a burn-in test would

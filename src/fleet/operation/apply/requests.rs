@@ -16,6 +16,7 @@ use crate::{
     limits::{MAX_REASON_BYTES, MAX_REFRESHED},
     node::model::Node,
     operation::{
+        clocks::Clocks,
         hold::OperatorHold,
         model::{Cause, Operation, OperationId, OperationState, Step},
         need::Need,
@@ -186,6 +187,8 @@ pub(crate) fn cancel_restored(state: &mut FleetState, context: &mut Context<'_>)
     for node in nodes.cloned().collect::<Vec<_>>() {
         let reason = reason.to_owned();
         operations::finish(state, context, node.id.as_str(), OperationState::Canceled, &reason);
+        // The time since the snapshot was no time that today's jobs have had.
+        edit(state, node.id.as_str(), |lifecycle| lifecycle.clocks = Clocks::NONE);
         settle_from(state, context, &node, Note { kind: None, reason });
     }
 }

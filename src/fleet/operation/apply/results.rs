@@ -29,7 +29,7 @@ use crate::{
         repair_action::RepairAction,
         repairs::gpu_of,
     },
-    scheduler::apply::record_scheduler_nodes,
+    scheduler::apply::{jobs, record_scheduler_nodes},
     state::FleetState,
     text::stored,
     time::LogTime,
@@ -173,8 +173,17 @@ pub(crate) fn conclude(
         node.is_lost() && result == StepResult::Failed && context.actor.starts_with("agent");
     let retry_at = is_just_back.then(|| now.plus_ms(state.settings.heartbeat_timeout_ms));
     let is_external = state.external_pool_of(node).is_some();
+    // A webhook answers only during a drain, and may have started a job on the cordoned machine.
+    let asks_webhook = state.supports(Feature::LeaderPlans) && state.has_webhook(node);
+    let booted_at = new_boot(state, node, operation);
+    match result {
+        _ if step.repair().is_none() => {}
+        StepResult::Succeeded => jobs::record_ended(state, context, id),
+        StepResult::Failed if node.is_lost() => jobs::record_ended(state, context, id),
+        StepResult::Failed | StepResult::Skipped => jobs::spare(state, id),
+    }
     edit(state, id, |lifecycle| {
-        remember(lifecycle, step, result, now);
+        remember(lifecycle, (step, result), booted_at, now);
         let Some(operation) = &mut lifecycle.operation else { return };
         if operation.done.len() == MAX_FINISHED_STEPS {
             operation.done.remove(0);
@@ -188,6 +197,9 @@ pub(crate) fn conclude(
         operation.plan = match (step, result) {
             (Step::LaunchReplacement, StepResult::Skipped) | (_, StepResult::Succeeded) => {
                 operation.plan.split_off(1)
+            }
+            (Step::Preflight, _) if !is_external && asks_webhook => {
+                vec![Step::Drain, Step::Terminate]
             }
             (Step::Preflight, _) if !is_external => vec![Step::Terminate],
             _ => Vec::new(),
@@ -225,8 +237,21 @@ fn await_scheduler(state: &mut FleetState, context: &Context<'_>, node: &Node, c
     });
 }
 
-/// Records a repair's result on the node, so that a failed repair leads to a stronger one.
-fn remember(lifecycle: &mut Lifecycle, step: Step, result: StepResult, now: LogTime) {
+/// Returns when the machine came back from the operation's host repair. The agent never hears of that
+/// repair, so it reports the faults of the new boot before the result, and only once.
+fn new_boot(state: &FleetState, node: &Node, operation: &Operation) -> Option<LogTime> {
+    let applies = state.supports(Feature::Effects) && operation.step() == Some(Step::RepairHost);
+    node.lifecycle().rebooted_at.filter(|at| applies && operation.started_at <= Some(*at))
+}
+
+/// Records a repair's result on the node, so that a failed repair leads to a stronger one. Events
+/// from `booted_at` on are not cleared.
+fn remember(
+    lifecycle: &mut Lifecycle,
+    (step, result): (Step, StepResult),
+    booted_at: Option<LogTime>,
+    now: LogTime,
+) {
     let Some(action) = step.repair() else { return };
     let has_succeeded = result == StepResult::Succeeded;
     if step == Step::Restart || (step == Step::RepairHost && result == StepResult::Failed) {
@@ -243,7 +268,9 @@ fn remember(lifecycle: &mut Lifecycle, step: Step, result: StepResult, now: LogT
         None => by_operator,
     };
     if has_succeeded {
-        lifecycle.conditions.retain(|one| one.source != ConditionSource::Event || !is_covered(one));
+        let is_later = |one: &Condition| booted_at.is_some_and(|at| at <= one.last_seen);
+        let stays = |one: &Condition| one.source != ConditionSource::Event || is_later(one);
+        lifecycle.conditions.retain(|one| stays(one) || !is_covered(one));
     }
     let was_tried = match step {
         Step::RepairHost => true,
@@ -264,12 +291,12 @@ pub(super) fn skip_reset(
 ) {
     conclude(state, context, node, StepResult::Skipped, reason);
     edit(state, node.id.as_str(), |lifecycle| {
-        remember(lifecycle, Step::ResetGpu, StepResult::Failed, context.now);
+        remember(lifecycle, (Step::ResetGpu, StepResult::Failed), None, context.now);
     });
 }
 
 /// Schedules the retry of a step that could not run, after at least `least_pause_ms`.
-pub(super) fn postpone(
+pub(crate) fn postpone(
     state: &mut FleetState,
     context: &mut Context<'_>,
     node: &Node,
@@ -284,6 +311,7 @@ pub(super) fn postpone(
     let retry_at = context.now.plus_ms(pause_ms.unwrap_or(BLOCKED_PAUSE_MS).max(least_pause_ms));
     let postponed = event(EventKind::OperationStepFinished, operation, error);
     context.emit(postponed.change("step", "", step).change("result", "", "could-not-run"));
+    jobs::spare(state, node.id.as_str());
     edit_operation(state, node.id.as_str(), |operation| {
         operation.attempts = operation.attempts.saturating_add(1);
         (operation.started_at, operation.command, operation.is_confirmed) = (None, None, false);

@@ -47,14 +47,9 @@ pub(super) fn request(
 /// drain was accepted or an operation is past it, it is not resent: a refusal would withdraw it.
 fn reopen(state: &mut FleetState, context: &mut Context<'_>, node: &Node, reason: &str) -> bool {
     let SchedulingState::Draining(mut drain) = node.administrative else { return false };
-    let is_observed = state.supports(Feature::Occupancy);
-    let can_be_asked = match is_observed {
-        true => state.has_workload_system(node) || state.has_agent_witness(node),
-        false => state.has_webhook(node),
-    };
-    let reopens =
-        drain.drained && can_be_asked && (!state.is_leaving(node) || node.terminates_if_free());
+    let reopens = state.can_reopen_drain(node);
     if reopens {
+        let has_witnesses = state.supports(Feature::Occupancy);
         drain.accepted |= node.operation().is_some_and(|one| one.has_done(Step::Drain));
         let next = SchedulingState::Draining(Drain { drained: false, ..drain });
         scheduling::set_administrative(state, context, node, next, reason, EventKind::NodeDraining);
@@ -64,11 +59,29 @@ fn reopen(state: &mut FleetState, context: &mut Context<'_>, node: &Node, reason
             hold.cordons = true;
             // The deadline was meant for the jobs of the earlier drain.
             if let Some(request) = &mut hold.drain {
-                request.deadline.take_if(|at| is_observed || *at <= context.now);
+                request.deadline.take_if(|at| has_witnesses || *at <= context.now);
             }
         });
     }
     reopens
+}
+
+impl FleetState {
+    /// Returns whether the node's drain has finished, and continues if the node has work again.
+    #[doc(hidden)]
+    pub fn can_reopen_drain(&self, node: &Node) -> bool {
+        let can_be_asked = match self.supports(Feature::Occupancy) {
+            true => {
+                self.has_workload_system(node)
+                    || self.has_agent_witness(node)
+                    || (self.supports(Feature::LeaderPlans) && node.reports_gpu_processes())
+            }
+            false => self.has_webhook(node),
+        };
+        matches!(node.administrative, SchedulingState::Draining(drain) if drain.drained)
+            && can_be_asked
+            && (!self.is_leaving(node) || node.terminates_if_free())
+    }
 }
 
 /// Ends the permission of an operator's drain, because the drain has found its node free.

@@ -12,6 +12,7 @@ use crate::{
     ids::CommandId,
     node::{apply::queue_command, command::NodeCommand, model::Node},
     operation::{
+        command_permit::AT_DEADLINE,
         gate::Permit,
         model::{Operation, Step},
         restarts::BY_PROVIDER,
@@ -49,6 +50,9 @@ pub(super) fn send(
     parameters.push(("gpus", node.gpu_count.to_string()));
     if let Some(action) = step.repair() {
         parameters.extend([("name", action.name().to_owned()), ("boot_id", node.boot_id())]);
+    }
+    if state.supports(Feature::Effects) && matches!(witness, Witness::Busy | Witness::Dead) {
+        parameters.push((AT_DEADLINE, "true".to_owned()));
     }
     // Agents deduplicate commands by ID. Log indexes repeat after a restore, so the time is added.
     let id = format!("{step}-{}-{}", context.index, now.as_ms());

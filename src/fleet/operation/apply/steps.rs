@@ -35,8 +35,12 @@ use crate::{
     },
     outcome::Refusal,
     proposal::shared,
-    scheduler::{apply::jobs, occupancy::witnesses::FRESH_MS},
+    scheduler::{
+        apply::jobs,
+        occupancy::{removal::JobRule, witnesses::FRESH_MS},
+    },
     state::FleetState,
+    time::LogTime,
 };
 
 /// How long an agent's report of idle GPUs allows a rollout's action to start, in milliseconds.
@@ -66,7 +70,7 @@ pub(crate) fn advance(
             state.nodes.update(id, |record| record.awaits_preflight = false);
             finish(state, context, id, end, &proposal.reason);
         }
-        Change::Skip if state.may_skip_reset(&node) => {
+        Change::Skip if may_skip_reset(state, &node, operation) => {
             results::skip_reset(state, context, &node, &proposal.reason);
         }
         // The drain stops waiting for work that the operation may end. The node is not drained.
@@ -97,6 +101,14 @@ pub(crate) fn advance(
     }
     settle_from(state, context, &node, Note::default());
     Ok(shared::accepted_node(state, node.id.as_str()))
+}
+
+/// Returns whether a GPU reset can be given up. From feature level 4 on, the leader decides when.
+fn may_skip_reset(state: &FleetState, node: &Node, operation: &Operation) -> bool {
+    match state.supports(Feature::LeaderPlans) {
+        true => operation.step() == Some(Step::ResetGpu) && operation.started_at.is_none(),
+        false => state.may_skip_reset(node),
+    }
 }
 
 fn start_if_allowed(
@@ -145,7 +157,14 @@ fn current<'a>(
     let operation = node.operation().filter(|one| one.id.0 == proposal.operation_id);
     let current = operation.and_then(|one| Some((one, one.step()?)));
     let current = current.filter(|(_, step)| step.name() == proposal.step);
-    current.filter(|_| state.next_transition(node, context.now).is_none()).ok_or_else(|| {
+    let is_planned = match state.supports(Feature::LeaderPlans) {
+        true if proposal.change() == Change::Start => {
+            proposal.node_revision == node.revision.0 || !JobRule::Revision.is_enforced()
+        }
+        true => true,
+        false => state.next_transition(node, context.now).is_none(),
+    };
+    current.filter(|_| is_planned).ok_or_else(|| {
         Refusal::stale(format!(
             "node {} is no longer at step {:?} of operation op-{}; read it again",
             node.id, proposal.step, proposal.operation_id
@@ -211,7 +230,7 @@ fn start(
     }
     let started = event(EventKind::OperationStepStarted, operation, &operation.reason);
     context.emit(started.change("step", "", step));
-    jobs::record_ended(state, context, node, &proposal.jobs, &operation.reason);
+    jobs::put_at_stake(state, context, node, &proposal.jobs, &operation.reason);
     edit_operation(state, node.id.as_str(), |operation| {
         (operation.started_at, operation.retry_at) = (Some(now), None);
         (operation.drain, operation.command, operation.waits_for) =
@@ -231,7 +250,8 @@ fn terminate(
     let Some(operation) = node.operation() else { return };
     repairs::record(state, node, StepResult::Succeeded, &BTreeSet::new());
     let is_faulty = node.faults().next().is_some();
-    let failed_check = operation.done.last().filter(|_| operation.cause == Cause::Preflight);
+    let failed_check = operation.done.iter().rfind(|one| one.step != Step::Drain);
+    let failed_check = failed_check.filter(|_| operation.cause == Cause::Preflight);
     let reason = match failed_check {
         Some(check) => match preflight_name(state, node, operation) {
             Some(name) => format!("preflight check {name} failed: {}", check.message),
@@ -294,6 +314,9 @@ pub(crate) fn is_proven_check(state: &FleetState, node: &Node, check: &Operation
     name == Some("check-gpus") || state.finished_operations().rev().any(has_passed)
 }
 
+/// How long after a restore a failed check may be due to maintenance that the snapshot lacks.
+const FIRST_REPORT_MS: u64 = 600_000;
+
 /// Returns the GPUs with confirmed hardware faults, or all GPUs if such a fault names none.
 fn broken_gpus(
     state: &FleetState,
@@ -304,10 +327,17 @@ fn broken_gpus(
     // A missing driver, a scheduler fault or a fault during maintenance does not imply broken
     // hardware.
     let is_driver = |fault: &Condition| *fault.rule == *GPU_DRIVER_CHECK;
+    let restored_at =
+        LogTime::optional(state.restored_ms()).filter(|_| state.supports(Feature::Effects));
+    let may_be_from_maintenance = |fault: &Condition| {
+        let is_first_report =
+            |at: LogTime| (at..at.plus_ms(FIRST_REPORT_MS)).contains(&fault.first_seen);
+        fault.in_maintenance || (fault.event.is_none() && restored_at.is_some_and(is_first_report))
+    };
     let is_hardware = |fault: &&Condition| {
         let is_confirmed = fault.event.is_some() || state.is_confirmed(node, fault, context.now);
         is_confirmed
-            && !fault.in_maintenance
+            && !may_be_from_maintenance(fault)
             && !is_driver(fault)
             && fault.source != ConditionSource::Scheduler
     };

@@ -21,7 +21,11 @@ use crate::{
     ids::PoolName,
     instance::{model::Instance, state::InstanceState},
     node::model::Node,
-    rollout::{id::RolloutId, load::RolloutLoad, model::Rollout},
+    rollout::{
+        id::RolloutId,
+        load::RolloutLoad,
+        model::{Rollout, RolloutState},
+    },
     state::FleetState,
     time::LogTime,
 };
@@ -136,6 +140,25 @@ impl FleetState {
         Some(stops.into_iter().find_map(|rule| rules::check(rule, &request))?.reason)
     }
 
+    /// Returns the safeguard that has come up since the node's operation requested its termination.
+    #[doc(hidden)]
+    pub fn objection_to_termination(&self, node: &Node, now: LogTime) -> Option<String> {
+        let (operation, step, witness) = (node.operation()?, Step::Terminate, Witness::Idle);
+        let (usage, planned) = (None, None);
+        let request = Request { fleet: self, now, node, operation, step, witness, usage, planned };
+        let stops = [GateRule::Observe, GateRule::Pause, GateRule::Maintenance, GateRule::Breaker];
+        let denial = stops.into_iter().find_map(|rule| rules::check(rule, &request));
+        let rollout = self.rollout_of(operation).filter(|one| one.state != RolloutState::Running);
+        let of_rollout = || rollout.map(|one| format!("rollout {} is {}", one.id, one.state));
+        match denial {
+            Some(Denial { rule: GateRule::Maintenance, .. }) => {
+                Some("the node is in maintenance".to_owned())
+            }
+            Some(denial) => Some(denial.reason),
+            None => of_rollout(),
+        }
+    }
+
     /// Returns whether a repair of the node's fault could run, apart from the disruption budget.
     pub(crate) fn may_repair_now(&self, node: &Node, now: LogTime) -> bool {
         let stops = [
@@ -190,6 +213,26 @@ impl<'a> Gate<'a> {
     ///
     /// Fails with the first rule that denies the step.
     pub fn check(&mut self, node: &Node, step: Step, witness: Witness) -> Result<Permit, Denial> {
+        self.check_rules(node, step, witness, |_| true).map(|()| Permit(()))
+    }
+
+    /// Checks all rules except the one about the node's work.
+    pub(super) fn check_apart_from_work(
+        &mut self,
+        node: &Node,
+        step: Step,
+        witness: Witness,
+    ) -> Result<(), Denial> {
+        self.check_rules(node, step, witness, |rule| rule != GateRule::Witness)
+    }
+
+    fn check_rules(
+        &mut self,
+        node: &Node,
+        step: Step,
+        witness: Witness,
+        is_checked: fn(GateRule) -> bool,
+    ) -> Result<(), Denial> {
         let Some(operation) = node.operation() else {
             let reason = format!("node {} has no operation", node.id);
             return Err(Denial { rule: GateRule::Needed, reason, until: None });
@@ -201,7 +244,8 @@ impl<'a> Gate<'a> {
             Planned { rollout, load, ahead: None }
         });
         let request = Request { fleet, now, node, operation, step, witness, usage, planned };
-        rules::first_denial(&request).map_or(Ok(Permit(())), Err)
+        let mut rules = GateRule::ALL.iter().copied().filter(|rule| is_checked(*rule));
+        rules.find_map(|rule| rules::check(rule, &request)).map_or(Ok(()), Err)
     }
 
     /// Decides whether an instance may be marked for termination outside an operation. That is for

@@ -19,10 +19,6 @@ const MAX_ISOLATED_FAULTS: usize = 2;
 /// The reason that a rule denies a step, and the time at which the denial ends, if known.
 type Objection = (String, Option<LogTime>);
 
-pub(super) fn first_denial(request: &Request<'_>) -> Option<Denial> {
-    GateRule::ALL.iter().find_map(|rule| check(*rule, request))
-}
-
 pub(super) fn check(rule: GateRule, request: &Request<'_>) -> Option<Denial> {
     let (reason, until) = match rule {
         GateRule::Suspended => request.suspended(),

@@ -30,18 +30,38 @@ pub(crate) fn apply(
     Ok(Accepted::default())
 }
 
-/// Records the jobs that are still on a machine when it is reset, restarted or terminated.
-pub(crate) fn record_ended(
+/// Notes the jobs that are still on a machine when its reset, restart or termination is requested.
+/// Below feature level 4, they are recorded as ended at once.
+pub(crate) fn put_at_stake(
     state: &mut FleetState,
     context: &mut Context<'_>,
     node: &Node,
     jobs: &[JobRecord],
     reason: &str,
 ) {
-    for job in jobs.iter().take(MAX_JOBS_PER_ENTRY) {
-        let (outcome, reason) = (JobOutcome::Ended.into(), reason.to_owned());
-        record(state, context, node, &JobRecord { outcome, reason, ..job.clone() }, true);
+    let ended = jobs.iter().take(MAX_JOBS_PER_ENTRY).map(|job| JobRecord {
+        outcome: JobOutcome::Ended.into(),
+        reason: truncated(reason, MAX_REASON_BYTES).to_owned(),
+        ..job.clone()
+    });
+    match state.supports(Feature::Effects) {
+        true => edit(state, node.id.as_str(), |one| one.jobs_at_stake = ended.collect()),
+        false => ended.for_each(|job| record(state, context, node, &job, true)),
     }
+}
+
+/// Records the jobs at stake as ended, because their machine was reset, has booted or is gone.
+pub(crate) fn record_ended(state: &mut FleetState, context: &mut Context<'_>, id: &str) {
+    let Some(node) = state.nodes.get(id).cloned() else { return };
+    for job in &node.lifecycle().jobs_at_stake {
+        record(state, context, &node, job, true);
+    }
+    spare(state, id);
+}
+
+/// Forgets the jobs at stake, because the step that would have ended them had no effect.
+pub(crate) fn spare(state: &mut FleetState, id: &str) {
+    edit(state, id, |lifecycle| lifecycle.jobs_at_stake.clear());
 }
 
 /// Stores a job's record and emits its event. A repeated record is skipped, unless `is_news`:
@@ -107,6 +127,7 @@ pub(crate) fn register(
     let ids = before.zip(boot_id(state)).filter(|(old, new)| !old.is_empty() && !new.is_empty());
     if ids.is_some_and(|(old, new)| old != new) {
         edit(state, &id, |lifecycle| lifecycle.rebooted_at = Some(context.now));
+        record_ended(state, context, &id);
         settle(state, context, &id);
     }
     Ok(accepted)
@@ -115,7 +136,9 @@ pub(crate) fn register(
 /// Suspends or resumes deadlines in the same log entry that stops or releases their operations.
 pub(crate) fn recount(state: &mut FleetState, context: &mut Context<'_>) {
     let counts = |node: &Node| {
-        node.operation().is_some_and(|one| one.drain.is_some()) || node.stopping_fault().is_some()
+        node.operation().is_some_and(|one| one.drain.is_some())
+            || node.stopping_fault().is_some()
+            || (state.supports(Feature::LeaderPlans) && node.faults().next().is_some())
     };
     let nodes = state.tracked_nodes().filter(|node| counts(node)).map(|node| node.id.clone());
     for id in nodes.collect::<Vec<_>>() {

@@ -5,6 +5,7 @@ use navarch_proto::{api::JobRecord, fleet::Witness};
 
 use super::witnesses::{Observed, Occupancy};
 use crate::{
+    compat::feature::Feature,
     instance::model::Instance,
     limits::MAX_JOBS_PER_ENTRY,
     node::model::Node,
@@ -51,11 +52,13 @@ impl FleetState {
     /// Fails with a sentence that names the work that the operation waits for.
     #[doc(hidden)]
     pub fn clear(&self, node: &Node, seen: &Observed, now: LogTime) -> Result<Clearance, String> {
+        let waiting = || format!("waiting for {} to end", seen.occupancy.work());
         let witness = match seen.occupancy {
             Occupancy::Free => Witness::Idle,
+            _ if self.awaits_plan(node, now) => return Err(waiting()),
             _ if seen.is_dead && self.permits(node, Witness::Dead, now) => Witness::Dead,
             _ if seen.has_had_grace(now) && self.permits(node, Witness::Busy, now) => Witness::Busy,
-            _ => return Err(format!("waiting for {} to end", seen.occupancy.work())),
+            _ => return Err(waiting()),
         };
         Ok(Clearance::new(witness, seen))
     }
@@ -125,6 +128,9 @@ impl FleetState {
             Witness::Busy => is_due(self.operation_deadline(node, operation, now)),
             Witness::Dead if node.is_lost() => {
                 matches!(operation.cause, Cause::Unreachable | Cause::Orphan)
+            }
+            Witness::Dead if self.supports(Feature::LeaderPlans) => {
+                is_due(node.lifecycle().dead_work.running_deadline())
             }
             Witness::Dead => is_due(self.dead_work_deadline(node, now)),
             Witness::Unspecified => false,

@@ -1,5 +1,5 @@
-//! The deadlines after which work may be ended. Each belongs to one operation or to one operator's
-//! drain, and ends with it. `docs/jobs.md` shows them as a table.
+//! The deadlines after which work may be ended: that of an operation's clocks, and that of an
+//! operator's drain. `docs/jobs.md` shows them as a table.
 
 use super::removal::JobRule;
 use crate::{
@@ -50,7 +50,7 @@ impl Permission {
 
 impl DrainRequest {
     /// Returns a request whose deadline, if any, is counting down.
-    pub(crate) fn until(deadline: Option<LogTime>) -> Self {
+    pub(crate) const fn until(deadline: Option<LogTime>) -> Self {
         Self { deadline, suspended_at: None }
     }
 
@@ -83,7 +83,8 @@ impl FleetState {
             let reason = format!("{} drained the node: {}", hold.actor, hold.reason);
             Permission::new(deadline, reason.trim_end_matches([':', ' ']).to_owned())
         });
-        let of_operation = node.operation().and_then(|operation| {
+        let operation = node.operation().filter(|_| !self.awaits_plan(node, now));
+        let of_operation = operation.and_then(|operation| {
             let deadline = self.operation_deadline(node, operation, now)?;
             let is_interruption = operation.cause == Cause::Interruption;
             Some(Permission { deadline, is_interruption, reason: operation.reason.to_string() })
@@ -104,7 +105,7 @@ impl FleetState {
         }
     }
 
-    /// Returns the drain request that an operation should have now.
+    /// Returns the drain request that an operation should have now at feature level 3.
     pub(crate) fn counted_drain(
         &self,
         node: &Node,
@@ -112,11 +113,8 @@ impl FleetState {
         now: LogTime,
     ) -> Option<DrainRequest> {
         let drain = operation.drain?;
-        let awaits_own_drain = match operation.step() {
-            Some(Step::Drain) => operation.started_at.is_none(),
-            _ => operation.plan.contains(&Step::Drain),
-        };
-        if operation.cause == Cause::Interruption || (awaits_own_drain && drain.deadline.is_none())
+        if operation.cause == Cause::Interruption
+            || (operation.awaits_drain() && drain.deadline.is_none())
         {
             return Some(drain);
         }
@@ -129,30 +127,38 @@ impl FleetState {
         self.drain_limit_ms(node).unwrap_or(DRAIN_LIMIT_MS)
     }
 
-    /// Returns how long an operation lets jobs run, or `None` while it may not end them at all.
+    /// Returns how long an operation lets jobs run below feature level 4, where it has one clock, or
+    /// `None` while it may not end them at all.
     pub(crate) fn countdown_ms(
         &self,
         node: &Node,
         operation: &Operation,
         now: LogTime,
     ) -> Option<u64> {
-        let configured = self.drain_limit_ms(node);
-        let limited = Some(self.repair_wait_ms(node));
-        let has_fault = node.faults().any(|fault| self.is_confirmed(node, fault, now));
+        let has_fault = self.has_confirmed_fault(node, now);
+        let is_for_fault = match operation.cause {
+            Cause::Fault => node.faults().next().is_some(),
+            Cause::Unreachable => has_fault && self.has_workload_system(node),
+            Cause::ScaleDown => has_fault && self.offers(node, Step::Terminate),
+            _ => false,
+        };
+        let limit_ms = is_for_fault.then(|| self.repair_wait_ms(node));
+        let limit_ms = limit_ms.or_else(|| self.own_limit_ms(node, operation));
+        limit_ms.filter(|_| self.stop_reason(node, now).is_none())
+    }
+
+    /// Returns how long an operation lets jobs run for its own reason, whatever faults the node has.
+    pub(crate) fn own_limit_ms(&self, node: &Node, operation: &Operation) -> Option<u64> {
         let has_system = self.has_workload_system(node);
-        let limit_ms = match operation.cause {
-            Cause::Operator => limited,
-            Cause::Fault => limited.filter(|_| node.faults().next().is_some()),
-            Cause::Unreachable if !has_system => Some(LOST_LIMIT_MS),
-            Cause::Unreachable => limited.filter(|_| has_fault),
+        match operation.cause {
+            Cause::Operator => Some(self.repair_wait_ms(node)),
+            Cause::Unreachable => (!has_system).then_some(LOST_LIMIT_MS),
             Cause::ScaleDown
-                if !has_system
-                    || self.spec_of(node).is_some_and(|spec| spec.retiring)
-                    || (has_fault && self.offers(node, Step::Terminate)) =>
+                if !has_system || self.spec_of(node).is_some_and(|spec| spec.retiring) =>
             {
-                limited
+                Some(self.repair_wait_ms(node))
             }
-            Cause::ScaleDown => configured.filter(|_| {
+            Cause::ScaleDown => self.drain_limit_ms(node).filter(|_| {
                 !self.instance_of(node).is_some_and(|one| self.is_needless_replacement(one))
             }),
             Cause::Planned => {
@@ -161,12 +167,12 @@ impl FleetState {
                     .filter(|ms| *ms > 0 && rollout.state == RolloutState::Running)
             }
             Cause::Interruption
+            | Cause::Fault
             | Cause::Orphan
             | Cause::Preflight
             | Cause::NotJoined
             | Cause::Check => None,
-        };
-        limit_ms.filter(|_| self.stop_reason(node, now).is_none())
+        }
     }
 }
 

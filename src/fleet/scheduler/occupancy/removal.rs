@@ -12,6 +12,8 @@ pub enum JobRule {
     Suspension,
     /// A wait without a deadline raises an alert.
     Alert,
+    /// A plan applies only to the revision of the node for which it was made.
+    Revision,
 }
 
 #[cfg(debug_assertions)]

@@ -95,6 +95,8 @@ pub struct AgentTestimony {
     pub utilization: Option<u8>,
     /// Whether the next heartbeat is overdue.
     pub is_silent: bool,
+    /// When the provider last answered that the machine is powered off.
+    pub powered_off_at: Option<LogTime>,
 }
 
 /// The combined answer of a node's witnesses.
@@ -113,6 +115,11 @@ pub struct Observed {
 }
 
 impl Observed {
+    /// Returns whether the node has no work.
+    pub fn is_free(&self) -> bool {
+        self.occupancy == Occupancy::Free
+    }
+
     /// Returns whether the scheduler has been asked to end the work, if it can, and the work has had
     /// its grace period.
     pub fn has_had_grace(&self, now: LogTime) -> bool {
@@ -131,6 +138,11 @@ impl FleetState {
         agent: &AgentTestimony,
         now: LogTime,
     ) -> Observed {
+        if let Some(at) = agent.powered_off_at.filter(|at| node.is_powered_off(*at, now)) {
+            let grace_ends = Some(LogTime::default());
+            let occupancy = Occupancy::Free;
+            return Observed { occupancy, at, grace_ends, is_dead: false, obstacle: None };
+        }
         let by_agent = self.agent_answer(node, agent, system.is_some(), now);
         let system = system.unwrap_or_else(|| Testimony::new(Occupancy::Free, now));
         let by_system = match system.occupancy {
@@ -171,7 +183,15 @@ impl FleetState {
         self.has_operations()
             && !workload.is_some_and(|one| one.ignores_gpu_processes)
             && (!self.is_unused(node) || !self.has_workload_system(node))
-            && node.metadata().labels.contains_key(GPU_PROCESSES_LABEL)
+            && node.reports_gpu_processes()
+    }
+
+    /// Returns whether the agent is a witness now. Even if the pool ignores GPU processes, it runs no
+    /// program beside them.
+    fn is_agent_asked(&self, node: &Node) -> bool {
+        let next = node.operation().and_then(Operation::step);
+        self.has_agent_witness(node)
+            || (next.is_some_and(Step::needs_idle_gpus) && node.reports_gpu_processes())
     }
 
     /// Returns whether a scale-down may end the node's GPU processes because they have long been idle.
@@ -187,7 +207,7 @@ impl FleetState {
         (matches!(node.administrative, SchedulingState::Draining(_))
             || node.awaits_preflight
             || next.is_some_and(Step::ends_work))
-            && self.has_agent_witness(node)
+            && self.is_agent_asked(node)
     }
 
     /// Returns whether an agent that cannot list GPU processes is no reason to wait: Navarch's own
@@ -214,7 +234,7 @@ impl FleetState {
         let sees_work = !is_silent
             && agent.report.as_ref().is_some_and(|(report, _)| report.in_use)
             && self.counts_gpu_processes(node);
-        let is_witness = sees_work || self.has_agent_witness(node);
+        let is_witness = sees_work || self.is_agent_asked(node);
         if !is_witness || (is_silent && has_system) {
             return None;
         }
@@ -256,6 +276,19 @@ impl FleetState {
 }
 
 impl Node {
+    /// Returns whether the agent's heartbeats list the processes that use the GPUs.
+    #[doc(hidden)]
+    pub fn reports_gpu_processes(&self) -> bool {
+        self.metadata().labels.contains_key(GPU_PROCESSES_LABEL)
+    }
+
+    /// Returns whether the provider's answer at `at` shows that the machine is off now. Someone may
+    /// start it at any time, so the answer must be recent, and the node lost.
+    #[doc(hidden)]
+    pub fn is_powered_off(&self, at: LogTime, now: LogTime) -> bool {
+        self.is_lost() && now <= at.plus_ms(FRESH_MS)
+    }
+
     /// Returns whether an answer is recent, and follows both the last request for a drain and the
     /// last step that changed the machine.
     fn is_fresh(&self, asked_at: LogTime, answered_at: LogTime, now: LogTime) -> bool {

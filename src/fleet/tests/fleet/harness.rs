@@ -69,9 +69,22 @@ impl Fleet {
         self.state.apply(self.index, &envelope.encode_to_vec()).unwrap()
     }
 
+    /// Applies a proposal, and then the plans that a leader would make for it.
     pub(crate) fn apply(&mut self, kind: Kind) -> Applied {
         let envelope = self.envelope(kind);
-        self.apply_envelope(&envelope)
+        let mut applied = self.apply_envelope(&envelope);
+        let changed = match &applied.outcome.result {
+            Some(navarch_proto::fleet::outcome::Result::Accepted(accepted)) => {
+                accepted.changed_nodes.clone()
+            }
+            _ => Vec::new(),
+        };
+        for plan in
+            self.state.due_changes(changed.iter().map(String::as_str), self.state.log_time())
+        {
+            applied.events.extend(self.apply(plan).events);
+        }
+        applied
     }
 
     /// Applies a proposal with a request ID, which makes retries idempotent.

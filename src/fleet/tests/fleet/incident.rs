@@ -305,6 +305,7 @@ fn repair(fleet: &mut Fleet) -> String {
             change: log::advance_operation::Change::Start.into(),
             witness: log::Witness::Idle.into(),
             observed_ms: fleet.now_ms,
+            node_revision: fleet.state.node("r").unwrap().revision.0,
             ..Default::default()
         }));
     };

@@ -82,8 +82,11 @@ fn operation_kind([one, two, three]: [u8; 3], node_id: String, fleet: &Fleet) ->
         4 => Change::Confirm,
         _ => Change::Start,
     };
+    let (node, has_plans) =
+        (fleet.state.node(operation.node_id.as_str()), fleet.state.level() >= 4);
     Kind::AdvanceOperation(AdvanceOperation {
         hand_over: None,
+        node_revision: node.filter(|_| has_plans).map_or(0, |node| node.revision.0),
         operation_id,
         node_id: operation.node_id.to_string(),
         step: operation.step().map_or("", Step::name).to_owned(),

@@ -72,6 +72,7 @@ fn drain_for_repair(fleet: &mut Fleet, node: &str) {
         node_id: node.to_owned(),
         step: "drain".to_owned(),
         change: Change::Start.into(),
+        node_revision: fleet.state.node(node).unwrap().revision.0,
         ..Default::default()
     }));
     fleet.accept(Kind::FinishDrain(FinishDrain { node_id: node.to_owned(), ..Default::default() }));

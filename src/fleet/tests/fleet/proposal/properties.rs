@@ -2,11 +2,10 @@
 
 use std::sync::Arc;
 
-use navarch_fleet::{Applied, FleetState, HIGHEST_LEVEL, Instance, LogTime, Node};
+use navarch_fleet::{Applied, FleetState, HIGHEST_LEVEL, Instance, LogTime};
 use navarch_proto::api::HealthStatus;
 use navarch_proto::fleet::{
-    Envelope, RecordVerdict, RefreshNodes, SetLevel, outcome::Result as OutcomeResult,
-    proposal::Kind, refresh_nodes::Entry,
+    Envelope, RecordVerdict, SetLevel, outcome::Result as OutcomeResult, proposal::Kind,
 };
 use proptest::prelude::*;
 
@@ -72,17 +71,18 @@ fn check_retirement(state: &FleetState) {
     }
 }
 
-/// Asserts that no node needs a refresh after one `RefreshNodes` proposal. Otherwise the leader
+/// Asserts that no node needs a refresh after its due changes. Otherwise the leader
 /// would propose refreshes forever.
 fn check_refresh_settles(fleet: &Fleet) {
     if !fleet.state.has_operations() {
         return;
     }
     let mut copy = fleet.clone();
-    let entry = |node: &Arc<Node>| Entry { node_id: node.id.to_string(), waits_for: String::new() };
-    copy.accept(Kind::RefreshNodes(RefreshNodes {
-        nodes: fleet.state.nodes().map(entry).collect(),
-    }));
+    let ids = fleet.state.nodes().map(|node| node.id.as_str());
+    copy.now_ms = fleet.state.log_time_ms();
+    for plan in fleet.state.due_changes(ids, fleet.state.log_time()) {
+        copy.accept(plan);
+    }
     for node in copy.state.nodes() {
         assert!(!copy.state.needs_refresh(node, copy.state.log_time()), "{node:#?}");
     }

@@ -1,5 +1,5 @@
-//! Ends operations that no longer fit their nodes, where the state machine would let them go on. Its
-//! rules are fixed for each feature level, so the leader makes these corrections.
+//! Below feature level 4, the state machine plans operations by rules that cannot change. The leader
+//! ends those that no longer fit their nodes.
 
 use navarch_fleet::{
     Cause, Feature, FleetState, Instance, LogTime, Node, Occupancy, Operation, Step,
@@ -8,28 +8,26 @@ use navarch_proto::fleet::{CancelOperation, KeepInstance, proposal::Kind};
 
 use crate::scheduler::schedulers::Schedulers;
 
-/// How long before an agent stops waiting for a job its command is withdrawn: two minutes.
-const WITHDRAWAL_MS: u64 = 120_000;
-
 /// Returns the proposal that ends the node's operation, if it has to end.
-pub(super) fn plan(
+pub(crate) fn plan(
     fleet: &FleetState,
     schedulers: &Schedulers,
     node: &Node,
     now: LogTime,
 ) -> Option<Kind> {
-    let operation = node.operation()?;
+    let operation = node.operation().filter(|_| !fleet.supports(Feature::LeaderPlans))?;
     let reason = match operation.cause {
-        Cause::Unreachable if lacks_drain(fleet, node, operation) => {
+        Cause::Unreachable
+            if fleet.supports(Feature::Occupancy) && fleet.lacks_drain(node, operation) =>
+        {
             "the node has to be drained first"
         }
         Cause::Fault if node.faults().next().is_none() => {
             if !operation.has_done(Step::Drain) {
                 return drop_inherited_replacement(fleet, node, operation);
             }
-            let command = fleet.command(operation.command.as_ref()?.as_str())?;
-            let forced_at = command.wait_ends_at().filter(|at| *at > command.issued_at)?;
-            let would_end_job = forced_at <= now.plus_ms(WITHDRAWAL_MS)
+            let would_end_job = operation.command.is_none()
+                && !operation.has_tried_repair()
                 && matches!(schedulers.observe(fleet, node, now).occupancy, Occupancy::Busy(_));
             would_end_job
                 .then_some("the fault is no longer reported, and the repair would end a job")?
@@ -41,17 +39,6 @@ pub(super) fn plan(
         reason: reason.to_owned(),
         ..CancelOperation::default()
     }))
-}
-
-/// Returns whether a lost node's operation was planned without the drain that it needs now, because
-/// the feature level or the configuration has changed. It would wait without a deadline.
-fn lacks_drain(fleet: &FleetState, node: &Node, operation: &Operation) -> bool {
-    fleet.supports(Feature::Occupancy)
-        && operation.started_at.is_none()
-        && operation.drain.is_none()
-        && !operation.plan.contains(&Step::Drain)
-        && operation.plan.iter().any(|step| step.ends_work())
-        && fleet.is_drained_when_lost(node)
 }
 
 /// Cancels a replacement that an earlier operation launched, because `operation` would count it as

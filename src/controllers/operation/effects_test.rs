@@ -1,0 +1,163 @@
+//! Operations follow what has happened: the time that a job has had, a refused termination, a machine
+//! that is off, and a fault after a repair.
+
+use std::{sync::Arc, time::Duration};
+
+use navarch_fleet::{Decision, InstanceState, LogTime, Remedy};
+use navarch_proto::{
+    api::NodeStatus,
+    fleet::{CreateOperation, PausePool, RetryOperation, proposal::Kind},
+};
+use navarch_provider::{MachineState, ProviderError, Restart};
+use rstest::rstest;
+
+use super::{permits_test::with_witness, power::Power};
+use crate::{
+    instance::terminator::Terminator,
+    testing::{
+        cloud::Call,
+        fixture::{Fixture, HOUR, NODE, xid},
+    },
+};
+
+fn request(fleet: &Fixture, action: &str) {
+    let (node_id, cause, action) = (NODE.to_owned(), "operator".to_owned(), action.to_owned());
+    fleet.world.accept(Kind::CreateOperation(CreateOperation {
+        node_id,
+        cause,
+        action,
+        ..Default::default()
+    }));
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn time_for_a_fault_outlasts_the_operations_of_a_node_that_is_lost_and_found() {
+    let mut fleet = Fixture::new().await;
+    fleet.use_webhook();
+    fleet.event(NODE, xid(79, "reboot", "")).await;
+    fleet.run(3_000).await;
+    fleet.lose(NODE).await;
+    fleet.run(180).await;
+    fleet.find(NODE).await;
+    assert_eq!(fleet.progress(NODE), "fault drain running");
+    assert!((410..=420).contains(&fleet.deadline(NODE).unwrap()), "{:?}", fleet.deadline(NODE));
+}
+
+#[rstest]
+#[case::pause(|fleet: &Fixture| {
+    fleet.world.accept(Kind::PausePool(PausePool { pool: "a".into(), paused: true, ..Default::default() }));
+}, "fault terminate waiting")]
+#[case::cordon(|fleet: &Fixture| fleet.cordon(NODE, 0), "fault drain waiting")]
+#[tokio::test(flavor = "current_thread")]
+async fn refused_termination_is_withdrawn_and_not_repeated(
+    #[case] stop: fn(&Fixture),
+    #[case] expected: &str,
+) {
+    let mut fleet = with_witness(4, |_| {}).await;
+    let terminator = Terminator::new(Arc::clone(&fleet.world.providers), fleet.schedulers.clone());
+    fleet.controllers.push(Box::new(terminator));
+    let refusal = || {
+        Err(ProviderError::RateLimited {
+            message: String::new(),
+            retry_after: Duration::from_secs(1),
+        })
+    };
+    fleet.world.cloud().script_terminations([refusal(), refusal()]);
+    fleet.event(NODE, xid(79, "replace", "")).await;
+    fleet.run(600).await;
+    fleet.boot_requested().await;
+    for _ in 0..2 {
+        fleet.report_processes(NODE, false).await;
+    }
+    assert_eq!(fleet.instance_state(NODE), InstanceState::Terminating);
+    fleet.world.cloud().take_calls();
+    stop(&fleet);
+    fleet.run(60).await;
+    assert_eq!(
+        (fleet.instance_state(NODE), fleet.progress(NODE).as_str()),
+        (InstanceState::Running, expected)
+    );
+    assert!(
+        !fleet.world.cloud().take_calls().iter().any(|call| matches!(call, Call::Terminate(..)))
+    );
+    assert_eq!(fleet.quarantined(), [""; 0]);
+}
+
+#[rstest]
+#[case::confirmed(Some(MachineState::Running), "unreachable restart running")]
+#[case::unconfirmed(None, "unreachable drain running")]
+#[tokio::test(flavor = "current_thread")]
+async fn lost_machine_waits_for_no_job_if_its_provider_confirms_that_it_is_off(
+    #[case] answer: Option<MachineState>,
+    #[case] expected: &str,
+) {
+    let mut fleet = with_witness(4, |_| {}).await;
+    let (providers, liveness) =
+        (Arc::clone(&fleet.world.providers), Arc::clone(&fleet.world.liveness));
+    fleet.controllers.insert(0, Box::new(Power { providers, liveness }));
+    fleet.world.cloud().offer_restarts();
+    fleet.world.cloud().script_lookups([answer; 30]);
+    fleet.report_processes(NODE, true).await;
+    fleet.world.cloud().stop(NODE);
+    fleet.lose(NODE).await;
+    fleet.run(5).await;
+    assert_eq!(fleet.progress(NODE), expected);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn host_repair_does_not_clear_a_fault_of_the_new_boot() {
+    let mut fleet =
+        Fixture::with(|pool| pool.repair = vec!["repair-host".to_owned(), "replace".to_owned()])
+            .await;
+    fleet.world.cloud().answer_host_repair(Ok(Restart::Begun));
+    fleet.event(NODE, xid(79, "reboot", "")).await;
+    fleet.finish_drain(NODE).await;
+    assert_eq!(fleet.progress(NODE), "fault repair-host running");
+    fleet.run(HOUR / 2).await;
+    fleet.register(NODE, "boot-2");
+    fleet.event(NODE, xid(79, "reboot", "")).await;
+    fleet.report(NODE, vec![]).await;
+    assert_eq!(fleet.progress(NODE), "fault launch-replacement running");
+}
+
+fn remedy(fleet: &Fixture) -> Option<Remedy> {
+    let state = fleet.world.fleet();
+    match state.gate(LogTime::from_ms(fleet.world.now_ms())).decide(&fleet.world.node(NODE), None) {
+        Decision::Wait(wait) => wait.remedy,
+        Decision::Nothing | Decision::Act { .. } => None,
+    }
+}
+
+/// Does what the remedy's command does, and checks that the obstacle goes and no fault is cleared.
+async fn follow(fleet: &mut Fixture, command: &str) {
+    let (advice, faults) = (remedy(fleet).unwrap(), fleet.world.node(NODE).faults().count());
+    assert_eq!(advice.command(), command);
+    match advice {
+        Remedy::EndMaintenance(node) => fleet.uncordon(node.as_str()),
+        Remedy::Repair(_, action) => request(fleet, action.name()),
+        Remedy::Retry(id) => {
+            drop(fleet.world.accept(Kind::RetryOperation(RetryOperation { operation_id: id.0 })))
+        }
+    }
+    fleet.run(1).await;
+    assert_eq!((remedy(fleet), fleet.world.node(NODE).faults().count()), (None, faults));
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn every_remedy_removes_its_obstacle_and_clears_no_fault() {
+    let mut fleet = Fixture::new().await;
+    fleet.cordon(NODE, 0);
+    fleet.lose(NODE).await;
+    follow(&mut fleet, "navarch uncordon m-i1").await;
+    fleet.find(NODE).await;
+    assert_eq!(fleet.status(NODE), NodeStatus::Active);
+
+    fleet.cordon(NODE, 0);
+    fleet.event(NODE, xid(79, "reboot", "")).await;
+    follow(&mut fleet, "navarch node repair --action reboot m-i1").await;
+    fleet.finish_drain(NODE).await;
+    fleet.answer(NODE, "reboot", "not run").await;
+    let id = fleet.operation(NODE).unwrap().id;
+    follow(&mut fleet, &format!("navarch operation retry {id}")).await;
+    assert_eq!(fleet.progress(NODE), "operator reboot running");
+}

@@ -1,0 +1,408 @@
+//! A node, its machine and the leader, and what each of them can do next. Deciding, committing,
+//! polling, running and acknowledging are separate moves, so anything can happen between them.
+
+use std::time::Duration;
+
+use navarch_agent_protocol::{
+    idle_wait::Processes,
+    permit::{Check, Permit, VALID_FOR},
+};
+use navarch_fleet::{
+    AgentTestimony, Cause, CommandPermit, Decision, ENVELOPE_FORMAT, FleetState, HOUR_MS, LogTime,
+    Node, Observed, Occupancy, SchedulingState, Step, Testimony,
+};
+use navarch_proto::{
+    api::{CommandResult, GpuProcesses, HealthStatus, JobRecord},
+    fleet::{
+        AcknowledgeCommand, AdvanceOperation, ClearLost, CordonNode, CreateOperation, DeclareLost,
+        Envelope, PausePool, Proposal, RecordVerdict, UncordonNode, Witness,
+        advance_operation::Change, proposal::Kind,
+    },
+};
+use prost::Message as _;
+
+use super::Instance;
+use crate::{
+    operation::{drain::drains::conclude, planner::advance},
+    testing::fixture::{NODE, check},
+};
+
+/// A time that outlasts a permit and a witness's answer.
+const MOMENT_MS: u64 = 11_000;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Move {
+    /// The leader makes its next proposal.
+    Decide,
+    Commit,
+    /// The proposal is applied, but its response is lost, so it may be applied again.
+    CommitAndRepeat,
+    /// The agent reports its processes and its health check, and a webhook its jobs.
+    Report,
+    Poll,
+    /// The agent looks at the GPUs, and reboots or returns the command.
+    Run,
+    Acknowledge,
+    WaitAMoment,
+    WaitAnHour,
+    /// Each of these starts something, or ends it.
+    Job,
+    Fault,
+    Pause,
+    Cordon,
+    Loss,
+    /// An operator requests a reboot.
+    Request,
+}
+
+pub(super) const INNER: [Move; 9] = [
+    Move::Decide,
+    Move::Commit,
+    Move::CommitAndRepeat,
+    Move::Report,
+    Move::Poll,
+    Move::Run,
+    Move::Acknowledge,
+    Move::WaitAMoment,
+    Move::WaitAnHour,
+];
+pub(super) const OUTSIDE: [Move; 6] =
+    [Move::Job, Move::Fault, Move::Pause, Move::Cordon, Move::Loss, Move::Request];
+
+/// What the agent is doing with a command.
+#[derive(Clone, Debug)]
+pub(super) enum Agent {
+    Idle,
+    /// It has polled at `at`, when the manual did or did not allow the end of a job.
+    Polled {
+        command: String,
+        permit: Option<Permit>,
+        at: u64,
+        was_allowed: bool,
+    },
+    Done {
+        command: String,
+        has_rebooted: bool,
+    },
+}
+
+#[derive(Clone)]
+pub(super) struct State {
+    pub(super) fleet: FleetState,
+    pub(super) instance: Instance,
+    index: u64,
+    pub(super) now: u64,
+    pub(super) has_job: bool,
+    pub(super) is_faulty: bool,
+    pub(super) agent: Agent,
+    /// The last report of whether there is a job, with its time.
+    pub(super) report: Option<(bool, u64)>,
+    pub(super) proposal: Option<Kind>,
+    /// The time that the job has had for the fault, and for the operator's request.
+    pub(super) counted: [u64; 2],
+    /// Whether the leader saw a job when it last decided to start a step.
+    pub(super) saw_job: bool,
+    /// Whether a job that the leader has seen was ended, and has no record yet.
+    pub(super) owes_record: bool,
+}
+
+impl State {
+    /// Returns a machine with a job and a fault that has not been reported yet.
+    pub(super) fn new(fleet: FleetState, instance: Instance) -> Self {
+        Self {
+            now: fleet.log_time_ms(),
+            fleet,
+            instance,
+            index: 1_000,
+            has_job: true,
+            is_faulty: true,
+            agent: Agent::Idle,
+            report: None,
+            proposal: None,
+            counted: [0; 2],
+            saw_job: false,
+            owes_record: false,
+        }
+    }
+
+    pub(super) fn node(&self) -> &Node {
+        self.fleet.node(NODE).unwrap()
+    }
+
+    pub(super) fn time(&self) -> LogTime {
+        LogTime::from_ms(self.now)
+    }
+
+    /// Returns whether the fault is gone, or an operator has stopped its repair or hears of it.
+    pub(super) fn is_settled(&self) -> bool {
+        let node = self.node();
+        !self.is_faulty
+            || self.fleet.is_paused("a")
+            || node.operator_hold().is_some()
+            || node.is_lost()
+            || node.conditions().iter().any(|one| one.overridden_at.is_some())
+            || !self.fleet.node_problems(node, self.time()).is_empty()
+    }
+
+    /// Returns the state after a move, or `None` if the move is not possible.
+    pub(super) fn after(&self, step: Move) -> Result<Option<Self>, &'static str> {
+        let mut next = self.clone();
+        let is_possible = match step {
+            Move::Decide => {
+                next.proposal = self.decision();
+                if matches!(next.proposal, Some(Kind::AdvanceOperation(_))) {
+                    next.saw_job = !self.observed().occupancy.jobs().is_empty();
+                }
+                next.proposal.is_some()
+            }
+            Move::Commit | Move::CommitAndRepeat => {
+                let Some(kind) = next.proposal.take() else { return Ok(None) };
+                next.proposal = (step == Move::CommitAndRepeat).then(|| kind.clone());
+                next.apply(kind)?;
+                true
+            }
+            Move::Report => next.send_report()?,
+            Move::Poll => next.poll(),
+            Move::Run => next.run()?,
+            Move::Acknowledge => next.acknowledge()?,
+            Move::WaitAMoment => next.wait(MOMENT_MS)?,
+            Move::WaitAnHour => matches!(self.agent, Agent::Idle) && next.wait(HOUR_MS)?,
+            _ if self.instance.events == 0 => false,
+            _ => next.happen(step).map(|()| true)?,
+        };
+        Ok(is_possible.then_some(next))
+    }
+
+    fn apply(&mut self, kind: Kind) -> Result<(), &'static str> {
+        self.index += 1;
+        let (format, log_time_ms, proposal) =
+            (ENVELOPE_FORMAT, self.now, Some(Proposal { kind: Some(kind) }));
+        let envelope = Envelope {
+            format,
+            log_time_ms,
+            proposal,
+            actor: "operator".into(),
+            ..Default::default()
+        };
+        let request = self.node().operation().map(|one| one.id);
+        for event in self.fleet.apply(self.index, &envelope.encode_to_vec()).unwrap().events {
+            let has = |value: &str| event.changes.iter().any(|one| one.after == value);
+            let has_rebooted = matches!(self.agent, Agent::Done { has_rebooted: true, .. });
+            if event.kind == "operation-step-finished"
+                && has("reboot")
+                && has("succeeded")
+                && !has_rebooted
+            {
+                return Err("a reboot was recorded that has not happened");
+            }
+            if event.kind == "job-ended" && !has_rebooted {
+                return Err("a job was recorded as ended before the reboot");
+            }
+            self.owes_record &= event.kind != "job-ended";
+        }
+        let node = self.node();
+        if node.faults().next().is_some() && node.administrative == SchedulingState::Active {
+            return Err("a faulty node is in service");
+        }
+        let (is_in_service, operation) =
+            (node.administrative == SchedulingState::Active, node.operation().map(|one| one.id));
+        self.counted[0] *= u64::from(!is_in_service);
+        self.counted[1] *= u64::from(operation == request);
+        Ok(())
+    }
+
+    pub(super) fn observed(&self) -> Observed {
+        let at = |at| LogTime::from_ms(at);
+        let report =
+            self.report.map(|(in_use, ms)| (GpuProcesses { in_use, ..Default::default() }, at(ms)));
+        let agent =
+            AgentTestimony { report, is_silent: self.node().is_lost(), ..Default::default() };
+        let system = self.instance.has_webhook.then(|| match self.report {
+            Some((true, ms)) => Testimony::new(Occupancy::Busy(vec![JobRecord::default()]), at(ms)),
+            Some((false, ms)) => Testimony::new(Occupancy::Free, at(ms)),
+            None => Testimony::new(Occupancy::Unknown(String::new()), self.time()),
+        });
+        self.fleet.observe(self.node(), system, &agent, self.time())
+    }
+
+    /// Returns the leader's next proposal: a plan, the state of the drain, or the start of a step.
+    fn decision(&self) -> Option<Kind> {
+        let (fleet, node, now, seen) = (&self.fleet, self.node(), self.time(), self.observed());
+        let due = fleet.due_changes([NODE], now).pop();
+        if let Some(kind) = due.or_else(|| conclude(fleet, node, &seen, "free", now)) {
+            return Some(kind);
+        }
+        let Decision::Act { step, clearance } = fleet.gate(now).decide(node, Some(&seen)) else {
+            return None;
+        };
+        let operation = node.operation()?;
+        let witness = clearance.as_ref().map_or(Witness::Unspecified, |one| one.witness());
+        let change = match operation.started_at {
+            Some(_) if witness == Witness::Idle => return None,
+            Some(_) => Change::Skip,
+            // The search has no provider.
+            None if step > Step::Reboot => return None,
+            None => Change::Start,
+        };
+        Some(Kind::AdvanceOperation(AdvanceOperation {
+            witness: witness.into(),
+            observed_ms: seen.at.as_ms(),
+            jobs: clearance.map(|one| one.jobs().to_vec()).unwrap_or_default(),
+            node_revision: node.revision.0,
+            ..advance(operation, change, "")
+        }))
+    }
+
+    fn send_report(&mut self) -> Result<bool, &'static str> {
+        if self.node().is_lost() || matches!(self.agent, Agent::Done { has_rebooted: true, .. }) {
+            return Ok(false);
+        }
+        self.report = Some((self.has_job, self.now));
+        self.apply(Kind::RecordVerdict(RecordVerdict {
+            node_id: NODE.to_owned(),
+            node_incarnation: self.node().incarnation,
+            policy_revision: self.fleet.policy_revision(),
+            checks: HealthStatus::Healthy.into(),
+            observations: self
+                .is_faulty
+                .then(|| check(HealthStatus::Unhealthy))
+                .into_iter()
+                .collect(),
+            ..Default::default()
+        }))?;
+        Ok(true)
+    }
+
+    fn poll(&mut self) -> bool {
+        let command = self.fleet.commands_for_agent(NODE).next().cloned();
+        let can_poll = matches!(self.agent, Agent::Idle) && !self.node().is_lost();
+        let Some(command) = command.filter(|_| can_poll) else { return false };
+        let permit = match self.fleet.command_permit(&command, self.time()) {
+            Some(CommandPermit::EndsWork) => Some(Permit::EndsWork),
+            Some(CommandPermit::IfIdle { may_be_blind, .. }) => {
+                Some(Permit::IfIdle { may_be_blind })
+            }
+            Some(CommandPermit::Refused(_)) | None => None,
+        };
+        let (command, at, was_allowed) = (command.id.to_string(), self.now, self.may_end_job());
+        self.agent = Agent::Polled { command, permit, at, was_allowed };
+        true
+    }
+
+    fn run(&mut self) -> Result<bool, &'static str> {
+        let Agent::Polled { command, permit, at, was_allowed } = self.agent.clone() else {
+            return Ok(false);
+        };
+        let age = Duration::from_millis(self.now - at);
+        let measured = if self.instance.permits_expire { age } else { Duration::ZERO };
+        let check = permit.map(|one| one.check(measured, Processes::Listed(self.has_job.into())));
+        self.agent = match check {
+            Some(Check::Expired) => Agent::Idle,
+            Some(Check::Return(_)) | None => Agent::Done { command, has_rebooted: false },
+            Some(Check::Run(_)) => {
+                if self.has_job && !self.may_end_job() && !(was_allowed && age <= VALID_FOR) {
+                    return Err("a job was ended without permission");
+                }
+                self.owes_record |= self.has_job
+                    && self.saw_job
+                    && self.fleet.command(&command).is_some_and(|one| one.state.is_open());
+                (self.has_job, self.is_faulty) = (false, false);
+                Agent::Done { command, has_rebooted: true }
+            }
+        };
+        Ok(true)
+    }
+
+    fn acknowledge(&mut self) -> Result<bool, &'static str> {
+        let Agent::Done { command, has_rebooted } = self.agent.clone() else { return Ok(false) };
+        let is_open = self.fleet.command(&command).is_some_and(|one| one.state.is_open());
+        let result = if has_rebooted { CommandResult::Succeeded } else { CommandResult::Failed };
+        self.apply(Kind::AcknowledgeCommand(AcknowledgeCommand {
+            node_id: NODE.to_owned(),
+            command_id: command,
+            result: result.into(),
+            could_not_run: !has_rebooted,
+            ..Default::default()
+        }))?;
+        self.agent = Agent::Idle;
+        match std::mem::take(&mut self.owes_record) && is_open {
+            true => Err("an ended job has no record"),
+            false => Ok(true),
+        }
+    }
+
+    /// Returns whether the time for the fault and for the request is running, by `docs/jobs.md`.
+    fn running_clocks(&self) -> [bool; 2] {
+        let (node, is_paused) = (self.node(), self.fleet.is_paused("a"));
+        let draining = node.operation().filter(|one| one.drain.is_some() && !is_paused);
+        [
+            draining.is_some() && node.faults().next().is_some() && node.operator_hold().is_none(),
+            draining.is_some_and(|one| one.cause == Cause::Operator),
+        ]
+    }
+
+    fn may_end_job(&self) -> bool {
+        self.running_clocks().into_iter().zip(self.counted).any(|(runs, ms)| runs && ms >= HOUR_MS)
+    }
+
+    /// Lets time pass. The leader has recorded what it knows by then, as it does within a second.
+    fn wait(&mut self, ms: u64) -> Result<bool, &'static str> {
+        let decision = self.decision();
+        if self.proposal.is_some()
+            || decision.is_some_and(|one| !matches!(one, Kind::AdvanceOperation(_)))
+        {
+            return Ok(false);
+        }
+        let is_drained =
+            matches!(self.node().administrative, SchedulingState::Draining(one) if one.drained);
+        if is_drained && !self.observed().occupancy.jobs().is_empty() {
+            return Err("a node with a reported job is drained");
+        }
+        let running = self.running_clocks();
+        for (counted, runs) in self.counted.iter_mut().zip(running) {
+            *counted += u64::from(runs) * ms;
+        }
+        self.now += ms;
+        Ok(true)
+    }
+
+    fn happen(&mut self, event: Move) -> Result<(), &'static str> {
+        self.instance.events -= 1;
+        let (node, node_id) = (self.node(), NODE.to_owned());
+        let kind = match event {
+            Move::Job | Move::Fault => {
+                self.has_job ^= event == Move::Job;
+                self.is_faulty ^= event == Move::Fault;
+                return Ok(());
+            }
+            Move::Pause => {
+                let paused = !self.fleet.is_paused("a");
+                Kind::PausePool(PausePool { pool: "a".to_owned(), paused, ..Default::default() })
+            }
+            Move::Cordon if node.operator_hold().is_some() => Kind::UncordonNode(UncordonNode {
+                node_id,
+                keep_verdict: true,
+                ..Default::default()
+            }),
+            Move::Cordon => Kind::CordonNode(CordonNode { node_id, ..Default::default() }),
+            Move::Loss if node.is_lost() => {
+                Kind::ClearLost(ClearLost { node_id, seen_ms: self.now })
+            }
+            Move::Loss => Kind::DeclareLost(DeclareLost {
+                node_id,
+                node_revision: node.revision.0,
+                ..Default::default()
+            }),
+            _ => {
+                let (cause, action) = ("operator".to_owned(), "reboot".to_owned());
+                Kind::CreateOperation(CreateOperation {
+                    node_id,
+                    cause,
+                    action,
+                    ..Default::default()
+                })
+            }
+        };
+        self.apply(kind)
+    }
+}

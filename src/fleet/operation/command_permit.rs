@@ -1,0 +1,84 @@
+//! What an agent may do with a command that can end jobs. Each poll gets a new answer, so the agent
+//! counts no deadline of its own.
+
+use navarch_proto::fleet::Witness;
+
+use super::model::{Operation, Step};
+use crate::{
+    compat::feature::Feature,
+    node::{command::NodeCommand, model::Node},
+    state::FleetState,
+    time::LogTime,
+};
+
+/// The parameter of a command that the leader issued for a node with work, after its deadline.
+pub(crate) const AT_DEADLINE: &str = "at_deadline";
+/// How long an older agent may wait for processes that the leader also sees: ten seconds.
+const OLDER_WAIT_MS: u64 = 10_000;
+
+/// The answer to an agent that is about to reset the GPUs, reboot, or run a rollout's program.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum CommandPermit {
+    /// The program must not start, for this reason.
+    Refused(String),
+    /// The program may start if no process uses the GPUs.
+    IfIdle {
+        /// Whether it may also start if the processes cannot be listed.
+        may_be_blind: bool,
+        /// Whether an agent that waits for processes has to return the command. Agents of 0.3.0 and
+        /// 0.4 count a deadline from the first poll, which is then no longer the leader's.
+        ends_wait: bool,
+    },
+    /// The program may start, and end the node's work.
+    EndsWork,
+}
+
+impl FleetState {
+    /// Returns the permit for a command, or `None` if the command is no operation's, or ends no work.
+    #[doc(hidden)]
+    pub fn command_permit(&self, command: &NodeCommand, now: LogTime) -> Option<CommandPermit> {
+        let node = self.node(command.node_id.as_str())?;
+        let operation = node.operation().filter(|one| one.command.as_ref() == Some(&command.id))?;
+        let step = operation.step().filter(|step| step.ends_work())?;
+        if let Some(reason) = self.stop_reason(node, now) {
+            return Some(CommandPermit::Refused(reason));
+        }
+        if !step.needs_idle_gpus() {
+            return None;
+        }
+        if self.awaits_plan(node, now) {
+            let reason = "the node has changed since the command was issued";
+            return Some(CommandPermit::Refused(reason.to_owned()));
+        }
+        let is_due =
+            [Witness::Busy, Witness::Dead].into_iter().any(|one| self.permits(node, one, now));
+        if is_due && self.was_issued_at_deadline(node, command) {
+            return Some(CommandPermit::EndsWork);
+        }
+        let has_waited =
+            node.reports_gpu_processes() && command.issued_at.plus_ms(OLDER_WAIT_MS) <= now;
+        let is_passed_on = self.is_past_deadline(node, now) && !node.reports_gpu_processes();
+        Some(CommandPermit::IfIdle {
+            may_be_blind: step != Step::Run
+                && node.reports_gpu_processes()
+                && (self.has_workload_system(node) || self.expects_blind_agent(node)),
+            ends_wait: has_waited || is_passed_on || was_withdrawn(operation, command),
+        })
+    }
+
+    /// Returns whether the leader meant the command to end work. Work that has started since a command
+    /// for a free node has had neither its eviction nor its record.
+    fn was_issued_at_deadline(&self, node: &Node, command: &NodeCommand) -> bool {
+        match self.supports(Feature::Effects) && node.reports_gpu_processes() {
+            true => command.parameters.contains_key(AT_DEADLINE),
+            false => command.wait_ends_at() == Some(command.issued_at),
+        }
+    }
+}
+
+/// Returns whether an earlier poll may have permitted the command to end work.
+fn was_withdrawn(operation: &Operation, command: &NodeCommand) -> bool {
+    let suspended_at = operation.drain.and_then(|drain| drain.suspended_at);
+    command.wait_ends_at() == Some(command.issued_at)
+        && suspended_at.is_some_and(|at| command.issued_at <= at)
+}

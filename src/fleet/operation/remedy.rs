@@ -1,0 +1,44 @@
+//! The commands that end a wait.
+
+use std::fmt;
+
+use super::{model::OperationId, repair_action::RepairAction};
+use crate::{ids::NodeId, problem::model::Problem};
+
+/// What an operator can run to remove the obstacle of an operation.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Remedy {
+    /// Uncordons a node that has no fault, which the uncordon would clear.
+    EndMaintenance(NodeId),
+    /// Requests the repair of a faulty node, which also runs during maintenance.
+    Repair(NodeId, RepairAction),
+    /// Skips the delay before the next attempt.
+    Retry(OperationId),
+}
+
+impl Remedy {
+    /// Returns the shell command.
+    pub fn command(&self) -> String {
+        match self {
+            Self::EndMaintenance(node) => Problem::command("uncordon", node.as_str()),
+            Self::Repair(node, action) => {
+                Problem::command(&format!("node repair --action {}", action.name()), node.as_str())
+            }
+            Self::Retry(id) => format!("navarch operation retry {id}"),
+        }
+    }
+}
+
+impl fmt::Display for Remedy {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let command = self.command();
+        match self {
+            Self::EndMaintenance(_) => write!(formatter, "run `{command}` to end the maintenance"),
+            Self::Repair(..) => write!(
+                formatter,
+                "run `{command}` to repair it now; an uncordon would clear its fault without a repair"
+            ),
+            Self::Retry(_) => write!(formatter, "`{command}` skips the retry delay"),
+        }
+    }
+}
