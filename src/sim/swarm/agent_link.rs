@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use navarch_agent_protocol::STOP_REASON;
 use navarch_fleet::CommandState;
 use navarch_proto::{
     api::{AckCommandRequest, CommandResult},
@@ -90,12 +89,13 @@ impl AgentLink<'_> {
                 .plane
                 .propose(&actor, Kind::MarkDelivered(MarkDelivered { node_id, command_ids }));
         }
-        let is_stopped = self.plane.api().polled(&command).parameters.contains_key(STOP_REASON);
-        let Some(outcome) = world.execute(number, &command, is_stopped) else { return };
+        let polled = self.plane.api().polled(&command).parameters;
+        let Some(outcome) = world.execute(number, &command, &polled) else { return };
         let machine = &mut world.machines[number];
         let (result, error) = match outcome {
             Outcome::Succeeded => (CommandResult::Succeeded, ""),
             Outcome::Failed(error) | Outcome::CouldNotRun(error) => (CommandResult::Failed, error),
+            Outcome::InUse => (CommandResult::Failed, "exit status: 255: In use by another client"),
             Outcome::Stopped => (CommandResult::Failed, "not begun: the operation is stopped"),
         };
         let could_not_run = matches!(outcome, Outcome::CouldNotRun(_));

@@ -6,7 +6,7 @@ use navarch_provider::labels;
 
 use super::{
     control_plane::CLUSTER,
-    scenario::{Defect, Fault},
+    scenario::{Defect, Fault, Remedy},
     setup::{Workloads, pool_name},
     time::{MINUTE, NEVER, after, end},
     world::{Gang, GpuFault, MAINTENANCE_WINDOW, Machine, Notice, UnplaceableJobs, World},
@@ -39,6 +39,9 @@ impl World {
             }
             Fault::LaunchRefusals { error, lasts } => {
                 self.cloud.refusal = Some((error, after(now, lasts)));
+            }
+            Fault::TerminationRefusals { lasts } => {
+                self.cloud.refuses_terminations_until = after(now, lasts);
             }
             Fault::RestartErrors { error, count } => {
                 self.cloud.restart_errors = vec![error; count.min(100) as usize];
@@ -166,6 +169,10 @@ impl Machine {
             }
             Fault::Partition { lasts } => self.partitioned_until = after(now, lasts),
             Fault::DeadMachine { fixed_by } => (self.crash, self.job) = (Some(fixed_by), None),
+            Fault::StoppedMachine => {
+                (self.crash, self.job, self.is_stopped) = (Some(Remedy::Reboot), None, true);
+            }
+            Fault::SlowAgent { lasts } => self.agent_busy_until = after(now, lasts),
             Fault::Vanish => {
                 self.has_vanished = true;
                 self.terminate(now);

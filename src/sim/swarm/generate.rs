@@ -155,6 +155,9 @@ impl Scenario {
         } else if level > 2 && !is_upgrade {
             add_level_three(&dice, &mut setup, &mut events);
         }
+        if level > 3 {
+            add_setbacks(&dice, &mut setup, &mut events, is_upgrade);
+        }
         events.sort_by_key(|event| event.at);
         Self { seed, level: if is_upgrade { 1 } else { level }, duration, setup, events }
     }
@@ -223,6 +226,27 @@ fn add_level_three(dice: &Dice, setup: &mut Setup, events: &mut Vec<Event>) {
     }
 }
 
+/// Sometimes delays or refuses Navarch's actions close to one of `events`, with a job that starts
+/// meanwhile.
+fn add_setbacks(dice: &Dice, setup: &mut Setup, events: &mut Vec<Event>, is_upgrade: bool) {
+    (setup.waiting_agents, setup.strict_resets) = (dice.chance(25), dice.chance(50));
+    setup.ignores_gpu_processes = !is_upgrade && dice.chance(10);
+    for _ in 0..dice.pick(&[0, 0, 1, 3]) {
+        let Event { at, target, .. } = events[dice.0.below(events.len())];
+        let (at, lasts) = (at.max(WARM_UP), dice.pick(&[2 * MINUTE, 10 * MINUTE, 30 * MINUTE]));
+        let fault = match dice.0.below(5) {
+            0 => Fault::StoppedMachine,
+            1 | 2 => Fault::SlowAgent { lasts: lasts.min(10 * MINUTE) },
+            _ => Fault::TerminationRefusals { lasts },
+        };
+        events.push(Event { at, target, action: Action::Fault(fault) });
+        let job =
+            Fault::StrayJob { lasts: dice.pick(&[Some(10 * MINUTE), None]), listed_after: None };
+        let at = at + dice.between(10, lasts);
+        events.extend(dice.chance(50).then_some(Event { at, target, action: Action::Fault(job) }));
+    }
+}
+
 fn setup(dice: &Dice, is_long: bool) -> Setup {
     let workloads = [Workloads::Absent, Workloads::Webhook, Workloads::Scheduler];
     let workloads = dice.pick(&[&workloads[..], &[Workloads::Scheduler]].concat());
@@ -237,6 +261,9 @@ fn setup(dice: &Dice, is_long: bool) -> Setup {
         cloud_restarts: dice.chance(70),
         agent_repairs: dice.chance(80),
         old_agents_percent: dice.pick(&[0, 0, 50, 100]),
+        waiting_agents: false,
+        strict_resets: false,
+        ignores_gpu_processes: false,
         job_gap: dice.pick(&[60, 600, 3_600]),
         pools: (0..pools).map(|_| pool(dice, dice.between(sizes.0, sizes.1))).collect(),
         scripted_jobs: false,

@@ -67,6 +67,16 @@ pub(crate) enum Fault {
     DeadMachine {
         fixed_by: Remedy,
     },
+    /// The machine is powered off, and the cloud lists it as stopped.
+    StoppedMachine,
+    /// The agent is busy with something else, and starts no command.
+    SlowAgent {
+        lasts: u32,
+    },
+    /// The cloud refuses all terminations because of its rate limit.
+    TerminationRefusals {
+        lasts: u32,
+    },
     /// The cloud terminates the machine without a notice.
     Vanish,
     /// The agent cannot start commands.

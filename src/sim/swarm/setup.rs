@@ -20,6 +20,15 @@ pub(crate) struct Setup {
     pub(crate) agent_repairs: bool,
     /// The share of agents that behave like those of release 0.2.0.
     pub(crate) old_agents_percent: u64,
+    /// Whether the other agents behave like those of release 0.4, which read no permit.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) waiting_agents: bool,
+    /// Whether the driver refuses a reset while a process uses the GPUs, as NVIDIA's does.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) strict_resets: bool,
+    /// Whether the pools set `workload.ignore_gpu_processes`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) ignores_gpu_processes: bool,
     /// The longest time that a machine in service waits for its next job, in seconds.
     pub(crate) job_gap: u64,
     /// Whether only the scenario's events start jobs.
@@ -199,7 +208,7 @@ impl Setup {
                     pool.launch_lines(&self.provider_of(index), self.site.as_ref().zip(Some(index)))
                 }
             };
-            for line in machines.into_iter().chain(pool.shared_lines()) {
+            for line in machines.into_iter().chain(pool.shared_lines(self.ignores_gpu_processes)) {
                 text += &format!("    {line}\n");
             }
         }
@@ -249,7 +258,7 @@ impl PoolSetup {
             .collect()
     }
 
-    fn shared_lines(&self) -> Vec<String> {
+    fn shared_lines(&self, ignores_gpu_processes: bool) -> Vec<String> {
         let Self { spares, auto_replace, .. } = self;
         let mut repairs: Vec<_> = self.repairs.iter().map(|repair| repair.name()).collect();
         repairs.extend(auto_replace.then_some(Remedy::Replace.name()));
@@ -265,7 +274,12 @@ impl PoolSetup {
             Preflight::BurnIn => format!("  preflight: {BURN_IN}"),
             Preflight::Misspelled => "  preflight: burnin".to_owned(),
         }));
-        lines.extend(self.drain_deadline.map(|s| format!("workload: {{drain_deadline: {s}s}}")));
+        let mut workload =
+            Vec::from_iter(self.drain_deadline.map(|s| format!("drain_deadline: {s}s")));
+        workload.extend(ignores_gpu_processes.then(|| "ignore_gpu_processes: true".to_owned()));
+        lines.extend(
+            (!workload.is_empty()).then(|| format!("workload: {{{}}}", workload.join(", "))),
+        );
         lines
     }
 

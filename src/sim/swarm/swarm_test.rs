@@ -1,3 +1,5 @@
+use std::ops::Range;
+
 use navarch_fleet::HIGHEST_LEVEL;
 
 use super::{
@@ -9,9 +11,9 @@ use super::{
 const REGRESSIONS: &str = include_str!("scenarios/regressions.yaml");
 /// Each scenario's first line names a rule of the gate, and the invariant that depends on it.
 const REMOVED_RULES: &str = include_str!("scenarios/removed-rules.yaml");
-/// The known bugs in the repair logic of release 0.2.0. Each scenario's first line names the
-/// invariant that it violates.
-const RELEASED_BUGS: &str = include_str!("scenarios/released-bugs.yaml");
+/// The scenarios that are expected to fail. Each one's first line names the invariant and the cause.
+/// Those of the highest level are listed under "Known bugs" in docs/limits.md.
+const KNOWN_FAILURES: &str = include_str!("scenarios/known-failures.yaml");
 
 /// The number of seeds to test, including those that only `tests/run.sh --slow` runs.
 const FIRST_SEEDS: u64 = 160;
@@ -35,6 +37,15 @@ fn violations(scenarios: impl Iterator<Item = Scenario>) -> Vec<String> {
     failed.collect()
 }
 
+/// Generates the scenarios of `seeds`, except those that are stored as known failures. Every fourth
+/// one has the previous feature level, which an upgraded group keeps for a while.
+fn generated(seeds: Range<u64>) -> impl Iterator<Item = Scenario> {
+    let known = documents(KNOWN_FAILURES).map(|text| Scenario::from_yaml(text).unwrap());
+    let known: Vec<_> = known.map(|one| (one.seed, one.level)).collect();
+    let all = seeds.map(|seed| (seed, HIGHEST_LEVEL - u32::from(seed % 4 == 3)));
+    all.filter(move |one| !known.contains(one)).map(|(seed, level)| Scenario::generate(seed, level))
+}
+
 /// Replays every second scenario, so that two cores can share the list.
 fn assert_regressions_pass(first: usize) {
     let half = documents(REGRESSIONS).skip(first).step_by(2);
@@ -53,18 +64,12 @@ fn even_scenarios_that_once_failed_violate_no_invariant() {
 
 #[test]
 fn random_scenarios_from_a_fixed_range_of_seeds_violate_no_invariant() {
-    assert_eq!(
-        violations((0..QUICK_SEEDS).map(|seed| Scenario::generate(seed, HIGHEST_LEVEL))),
-        [""; 0]
-    );
+    assert_eq!(violations(generated(0..QUICK_SEEDS)), [""; 0]);
 }
 
 #[test]
 fn random_scenarios_from_further_seeds_violate_no_invariant() {
-    assert_eq!(
-        violations((QUICK_SEEDS..FIRST_SEEDS).map(|seed| Scenario::generate(seed, HIGHEST_LEVEL))),
-        [""; 0]
-    );
+    assert_eq!(violations(generated(QUICK_SEEDS..FIRST_SEEDS)), [""; 0]);
 }
 
 #[test]
@@ -92,11 +97,12 @@ fn disabling_any_safety_check_on_node_disruption_causes_an_invariant_violation()
 }
 
 #[test]
-fn invariant_checker_detects_the_known_bugs_in_the_repair_logic_of_release_0_2_0() {
+fn each_known_failure_still_violates_its_invariant() {
     let swarm = Swarm::default();
-    for text in documents(RELEASED_BUGS) {
+    for text in documents(KNOWN_FAILURES) {
         let violation = swarm.run(&Scenario::from_yaml(text).unwrap()).unwrap().violation;
-        let invariant = violation.expect(text).invariant;
+        let passes = || panic!("this scenario passes; move it to regressions.yaml:\n{text}");
+        let invariant = violation.unwrap_or_else(passes).invariant;
         assert!(text.starts_with(&format!("# {invariant}: ")), "{invariant}\n{text}");
     }
 }

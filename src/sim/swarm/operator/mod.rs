@@ -364,7 +364,6 @@ impl Context<'_> {
         self.plane.restore(backup)?;
         self.plane.raise_level(level)?;
         let has_webhook = self.world.setup.workloads == Workloads::Webhook;
-        let now = self.world.now;
         for machine in &mut self.world.machines {
             // Cordons made after the backup are forgotten on restore, because Navarch cannot read
             // them back from a webhook (docs/runbook.md, "Adopt mode").
@@ -380,8 +379,6 @@ impl Context<'_> {
                 || is_hand_over_forgotten
                 || has_rebooted
                 || affected.contains(&machine.number);
-            machine.has_forgotten_work |= machine.driver_unloaded_until > now
-                && node.is_none_or(|node| node.maintenance_since().is_none());
             // No orphans remain after a restore, because Navarch adopts every machine that has the
             // cluster's label.
             machine.is_orphan = false;

@@ -40,6 +40,8 @@ struct Case<'a> {
     is_suspended: bool,
     /// Whether Navarch gave a rollout as its reason.
     is_for_rollout: bool,
+    /// Whether the node has been out of service since a restore brought back an outdated record.
+    has_restored_reason: bool,
     ends_job_early: bool,
     below_level_2_at: u64,
     has_level_2: bool,
@@ -54,10 +56,14 @@ impl Oracle {
     ) -> Option<Finding> {
         let Disruption { act, ref machine, sent_at } = *disruption;
         let instance = fleet.find_instance(&machine.id);
-        // Navarch needs some time to notice that a machine has vanished.
+        // Navarch needs some time to notice that a machine has vanished, or was reclaimed while it was
+        // unreachable.
         let vanished = world.machines.iter().filter(|one| {
             let is_recent = one.terminated_at.is_some_and(|at| world.now < at + LAG);
-            one.pool == machine.pool && one.has_vanished && is_recent
+            let is_unseen = one.has_vanished
+                || one.is_stopped
+                || one.terminated_at < Some(one.partitioned_until);
+            one.pool == machine.pool && is_unseen && is_recent
         });
         let others = world.members(machine.pool).filter(|one| one.launched_at < world.now);
         let others = others.chain(vanished).count();
@@ -84,6 +90,11 @@ impl Oracle {
             is_suspended: fleet.adoption().is_some() && sent_at >= fleet.restored_ms(),
             is_for_rollout: self.in_turn.contains(&machine.number)
                 || super::rollouts::is_in_turn(machine, fleet),
+            has_restored_reason: machine.has_stale_record
+                && self
+                    .active_at
+                    .get(&machine.number)
+                    .is_none_or(|at| *at < fleet.restored_ms() + LAG),
             ends_job_early: machine.job.is_some_and(|job| !self.may_end(act, machine, job, world)),
             below_level_2_at: self.below_level_2_at,
             has_level_2: fleet.has_operations(),
@@ -121,7 +132,7 @@ fn count_leaving(world: &World, pool: usize) -> usize {
         near.peek().is_some() && near.all(|notice| notice.kind != NoticeKind::Reboot)
     };
     let replaces =
-        world.setup.pools[pool].auto_replace && world.cloud.launch_failed_at + HOUR < now;
+        world.setup.pools[pool].auto_replace && world.pools[pool].launch_failed_at + HOUR < now;
     if replaces { world.members(pool).filter(is_leaving).count() } else { 0 }
 }
 
@@ -140,8 +151,7 @@ impl Case<'_> {
         if self.act == Act::Launch && self.is_paused() {
             return Some((Invariant::SafeguardsApply, "while its pool was paused"));
         }
-        if self.act == Act::Launch || self.machine.has_stale_record || self.machine.has_final_notice
-        {
+        if self.act == Act::Launch || self.machine.has_final_notice {
             return None;
         }
         if self.is_in_maintenance() {
@@ -151,7 +161,9 @@ impl Case<'_> {
             return None;
         }
         let safeguard = self.safeguard().map(|problem| (Invariant::SafeguardsApply, problem));
-        safeguard.or(self.missing_reason().map(|one| (Invariant::DisruptionsHaveReasons, one)))
+        // After a restore, "a fault that is still on record" counts again (docs/runbook.md).
+        let missing = self.missing_reason().filter(|_| !self.has_restored_reason);
+        safeguard.or(missing.map(|one| (Invariant::DisruptionsHaveReasons, one)))
     }
 
     /// Returns whether the current configuration was in effect when Navarch decided on the action.
@@ -232,7 +244,7 @@ impl Case<'_> {
         let is_replaced = self.act == Act::Terminate
             && matches!(self.failure, FailureKind::NodeLost | FailureKind::NodeUnhealthy);
         let is_repair = matches!(self.act, Act::Run | Act::Repair(_) | Act::Restart);
-        if self.is_leaving(24 * HOUR) && !is_repair {
+        if self.is_leaving(65 * MINUTE) && !is_repair {
             return None;
         }
         let is_scale_down = self.act == Act::Terminate && self.failure == FailureKind::Unspecified;
@@ -278,7 +290,7 @@ impl Case<'_> {
             && self.machine.dark_since.is_some_and(|at| at <= self.below_level_2_at);
         is_dark(self.machine)
             && !began_before_rise
-            && self.world.pools.iter().all(|pool| pool.rollout.is_none())
+            && !self.is_for_rollout
             && rack.iter().filter(|one| one.number != self.machine.number).count() >= 3
             && rack.iter().all(|one| is_dark(one))
     }
@@ -303,9 +315,8 @@ impl Case<'_> {
         match (self.act, self.failure) {
             (Act::Run, _) => Some("although no running rollout requested the action"),
             (Act::Launch | Act::Evict, _) => None,
-            (Act::Repair(_), _) => {
-                (!was_faulty && !was_silent).then_some("although it had no fault")
-            }
+            (Act::Repair(Remedy::RepairHost), _) if was_silent => None,
+            (Act::Repair(_), _) => (!was_faulty).then_some("although it had no fault"),
             (Act::Restart, _) => (self.now >= machine.silent_at + REACTION)
                 .then_some("although its agent sent heartbeats"),
             (Act::Terminate, _) if machine.is_orphan || self.is_leaving(24 * HOUR) => None,

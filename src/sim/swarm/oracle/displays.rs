@@ -3,15 +3,13 @@
 
 use std::cell::OnceCell;
 
-use navarch_fleet::{
-    FleetState, LogTime, Node, NodeCommand, NodeState, Problem, ProblemKind, Step,
-};
+use navarch_fleet::{FleetState, LogTime, Node, NodeState, Problem, Step};
 use navarch_store::liveness::Liveness;
 
 use super::{Finding, Invariant, Oracle, queries::may_cordon};
 use crate::swarm::{
     time::HOUR,
-    world::{Job, Machine, Notice, World},
+    world::{Machine, Notice, World},
 };
 
 /// What an operator sees at one moment.
@@ -47,32 +45,15 @@ impl<'a> Displays<'a> {
             }
             // The drain continues, because a job has appeared since it finished.
             Some(_) if is_reopened => machine.job.is_some(),
-            // "The agent waits for that process" (docs/limits.md). The command expires at the job's
-            // deadline plus the step's time limit.
-            Some(Step::ResetGpu | Step::Reboot) => {
-                machine.job.is_some()
-                    && waiting_command(machine, self.fleet)
-                        .is_some_and(|command| self.now < command.deadline)
-            }
+            // An agent that reports no processes waits for them itself (docs/upgrade.md).
+            Some(Step::ResetGpu | Step::Reboot) => machine.has_old_agent && machine.job.is_some(),
             // A provider has 24 hours for a host repair (docs/repairs.md).
             Some(Step::RepairHost) => operation
                 .and_then(|one| one.started_at)
                 .is_some_and(|at| world.now < at.as_ms() + 24 * HOUR),
             _ => false,
         };
-        // "A domain's breaker also stands for the wider ones that it explains" (docs/limits.md).
-        let is_in_outage = || {
-            let is_of_domain = |one: &Problem| {
-                one.kind == ProblemKind::Breaker && one.subject.starts_with("domain/")
-            };
-            self.fleet.stopped_by(node, self.now).is_some()
-                && self.problems().iter().any(is_of_domain)
-        };
-        if machine.hold.is_some()
-            || has_end
-            || is_in_outage()
-            || self.fleet.is_listed(node, self.problems())
-        {
+        if machine.hold.is_some() || has_end || self.fleet.is_listed(node, self.problems()) {
             return None;
         }
         let Some(operation) = operation else {
@@ -131,41 +112,22 @@ impl Oracle {
         let is_usable = state.is_in_service() || state == NodeState::Spare;
         let accepts_work = world.accepts_work(machine, fleet);
         let has_job = || machine.job.is_some_and(|job| self.is_witnessed(machine, job, world));
-        // A node whose agent already waits to repair it "stays drained when the level rises"
-        // (docs/upgrade.md), and "if a process starts, or is first reported, while its agent prepares
-        // a reset or a reboot" (docs/limits.md).
-        let seen_at = |job: Job| match machine.has_old_agent && job.listed_at <= world.now {
-            true => job.listed_at,
-            false => job.since,
-        };
-        let stays_drained = || {
-            let changed_at = self.old_level_at.max(machine.job.map_or(0, seen_at));
-            waiting_command(machine, fleet).is_some_and(|one| one.issued_at.as_ms() <= changed_at)
-        };
-        // Without a pool, "readiness counts only for a node that has been ready before"
-        // (docs/workload-system.md).
-        let need_not_join = machine.is_orphan && world.join_defect(machine).is_some();
         Some(match state {
             NodeState::Terminated if machine.terminated_at.is_none() => "exists",
             NodeState::Lost | NodeState::Silent if is_alive => "sends heartbeats",
             NodeState::Unhealthy if is_flawless(machine) => "never had a fault",
-            NodeState::Drained if has_job() && !stays_drained() => "runs a job",
+            NodeState::Drained if has_job() => "runs a job",
             _ if is_usable && !is_alive => "sends no heartbeats",
             _ if state != NodeState::Unhealthy && has_reported_fault(machine) => "has a fault",
-            _ if machine.has_stale_record || !is_alive => return None,
-            _ if state.is_in_service() && !accepts_work && !need_not_join => "accepts no jobs",
+            // Cordons reach the workload system only while it responds.
+            _ if machine.has_stale_record || !is_alive || self.is_impaired(world) => return None,
+            _ if state.is_in_service() && !accepts_work => "accepts no jobs",
             _ if !state.is_in_service() && accepts_work && may_cordon(machine, world) => {
                 "accepts jobs"
             }
             _ => return None,
         })
     }
-}
-
-/// Returns the command for which the machine's agent is waiting for idle GPUs.
-fn waiting_command<'a>(machine: &Machine, fleet: &'a FleetState) -> Option<&'a NodeCommand> {
-    let task = machine.task.as_ref().filter(|task| task.is_waiting)?;
-    fleet.command(&task.command_id).map(|command| &**command)
 }
 
 fn has_reported_fault(machine: &Machine) -> bool {

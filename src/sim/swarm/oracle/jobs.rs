@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use navarch_fleet::{FleetState, LogTime, Step};
+use navarch_fleet::{Cause, FleetState, LogTime, OperationId};
 use navarch_proto::{api::NodeStatus, timestamp::to_unix_ms};
 
 use super::{
@@ -13,13 +13,15 @@ use super::{
 };
 use crate::swarm::{
     scenario::Remedy,
-    setup::Workloads,
-    time::{HOUR, MINUTE, NEVER, SECOND},
+    setup::{Mode, Workloads},
+    time::{HOUR, MINUTE, SECOND},
     world::{Act, Job, Machine, World},
 };
 
 /// How old a witness's answer may be.
 const FRESH: u64 = 10 * SECOND;
+/// How far the oracle's time can lag, because it advances once in each step of the simulation.
+const STEP: u64 = 5 * SECOND;
 /// How long a machine that nothing can reach keeps its job.
 pub(super) const LOST: u64 = 15 * MINUTE;
 /// How long a job stays on a GPU that has stopped.
@@ -32,15 +34,14 @@ const AHEAD: u64 = 30 * SECOND;
 enum Reason {
     Fault,
     StoppedGpu,
-    Request,
-    Rollout,
-    ScaleDown,
+    /// A request, a rollout's turn or a scale-down, each of which is one operation.
+    Operation(OperationId),
 }
 
 /// The time that a job has had for one reason.
 struct Countdown {
     counted: u64,
-    /// The shortest limit that has been configured during the countdown.
+    /// The limit that was configured when the countdown began.
     limit: u64,
     was_running: bool,
 }
@@ -63,6 +64,10 @@ impl Oracle {
             if self.active_at.get(&machine.number) == Some(&world.now) {
                 history = History::default();
             }
+            // In observe mode, a faulty machine takes new jobs, whose time has not begun.
+            if machine.is_external() && world.setup.mode(machine.pool) == Mode::Observe {
+                history.countdowns.remove(&Reason::Fault);
+            }
             history.awaits_preflight =
                 fleet.node(&machine.id).is_some_and(|one| one.awaits_preflight);
             history.has_xid |=
@@ -70,67 +75,32 @@ impl Oracle {
             // After a restore, "a fault that is still on record" counts again (docs/runbook.md).
             let has_restored_fault = machine.has_stale_record
                 && fleet.node(&machine.id).is_some_and(|one| one.faults().next().is_some());
-            let has_fault = history.has_xid || has_restored_fault || machine.reported_failure;
-            for (reason, limit, runs) in self.terms(machine, has_fault, world) {
-                // Below level 3, a deadline is a fixed time, which later levels keep. A snapshot from
-                // such a level brings that time back.
-                let is_old = fleet.level() < 3 || world.now <= world.old_snapshot_until;
-                let runs = runs || (is_old && world.raises_level);
-                // Level 1 gives the drain for a fault an hour, whatever the configuration says.
-                let is_fixed = reason == Reason::Fault && !fleet.has_operations();
-                let limit = if is_fixed { limit.min(HOUR) } else { limit };
-                let new = || Countdown { counted: 0, limit, was_running: false };
-                if runs || history.countdowns.contains_key(&reason) {
-                    let countdown = history.countdowns.entry(reason).or_insert_with(new);
-                    countdown.counted += if countdown.was_running { elapsed } else { 0 };
-                    (countdown.limit, countdown.was_running) = (countdown.limit.min(limit), runs);
-                }
+            // Below level 2, "`node repair` marks its nodes unhealthy" (docs/upgrade.md).
+            let was_marked = machine.request.is_some_and(|one| one.at <= self.below_level_2_at);
+            let has_fault =
+                history.has_xid || has_restored_fault || was_marked || machine.reported_failure;
+            history.countdowns.values_mut().for_each(|one| {
+                one.counted += if std::mem::take(&mut one.was_running) { elapsed } else { 0 };
+            });
+            // Below level 3, a deadline is a fixed time, which later levels keep. A snapshot from
+            // such a level brings that time back.
+            let is_old = fleet.level() < 3 || world.now <= world.old_snapshot_until;
+            for (reason, limit) in running_terms(machine, has_fault, is_old, world, fleet) {
+                let new = Countdown { counted: 0, limit, was_running: false };
+                history.countdowns.entry(reason).or_insert(new).was_running = true;
             }
             self.histories.insert(machine.number, history);
         }
     }
 
-    /// Returns each reason with its limit, and whether its countdown is running.
-    fn terms(&self, machine: &Machine, has_fault: bool, world: &World) -> [(Reason, u64, bool); 5] {
-        let (setup, controls) = (&world.setup.pools[machine.pool], &world.pools[machine.pool]);
-        let configured = setup.drain_deadline.map(|seconds| u64::from(seconds) * SECOND);
-        let limit = configured.unwrap_or(HOUR);
-        let may_run = world.allows_changes(machine.pool);
-        let may_repair = may_run && world.now >= controls.breaker_open.1;
-        let is_dead = machine.stopped_in_boot == Some(machine.boots)
-            && world.has_scheduler()
-            && configured.is_none()
-            && machine.hold.is_none();
-        let rollout = controls.rollout.as_ref().filter(|_| self.in_turn.contains(&machine.number));
-        let of_rollout = rollout.and_then(|one| one.order.deadline).map(|s| u64::from(s) * SECOND);
-        let active_at = self.active_at.get(&machine.number).copied().unwrap_or(0);
-        let is_surplus = self.surplus_at.get(&machine.pool).is_some_and(|at| *at >= active_at);
-        let is_limited =
-            world.setup.workloads == Workloads::Absent || (has_fault && setup.auto_replace);
-        [
-            (Reason::Fault, limit, has_fault && may_repair),
-            (Reason::StoppedGpu, FATAL, is_dead && has_fault && may_repair),
-            (Reason::Request, limit, machine.request.is_some() && may_run),
-            (
-                Reason::Rollout,
-                of_rollout.unwrap_or(NEVER),
-                rollout.is_some_and(|one| one.stopped_at.is_none()) && may_repair,
-            ),
-            (
-                Reason::ScaleDown,
-                if is_limited { limit } else { configured.unwrap_or(NEVER) },
-                is_surplus && rollout.is_none() && may_run,
-            ),
-        ]
-    }
-
     /// Returns whether the manual permits `act` to end the machine's job now.
     pub(super) fn may_end(&self, act: Act, machine: &Machine, job: Job, world: &World) -> bool {
-        let has_passed = |deadline: u64| deadline <= world.now + REACTION;
+        let has_passed = |deadline: u64| deadline <= world.now + STEP;
         let history = self.histories.get(&machine.number);
         let countdowns = history.map(|one| &one.countdowns);
         let is_due = countdowns.into_iter().flatten().any(|(reason, one)| {
-            one.limit <= one.counted + REACTION
+            one.limit
+                <= one.counted + STEP + u64::from(one.was_running) * (world.now - self.counted_at)
                 && (*reason != Reason::StoppedGpu || job.holds_all_gpus)
         });
         let drain = machine.hold.and_then(|hold| hold.drain);
@@ -142,18 +112,23 @@ impl Oracle {
             Workloads::Scheduler => has_passed(machine.reachable_at + LOST),
         };
         let mut notices = machine.notices.iter().filter(|one| one.is_expected(world.now));
+        // Every agent looks at the GPUs before it runs a program.
+        let is_by_agent = matches!(act, Act::Run | Act::Repair(Remedy::ResetGpu | Remedy::Reboot));
         is_due
             || is_lost
             || drain.and_then(|one| one.deadline).is_some_and(has_passed)
             || notices.any(|notice| has_passed(notice.at - AHEAD))
-            || !self.is_witnessed(machine, job, world)
+            || !(self.is_witnessed(machine, job, world) || (is_by_agent && job.uses_gpus))
     }
 
     /// Returns whether one of the machine's witnesses has had the time to report `job`.
     pub(super) fn is_witnessed(&self, machine: &Machine, job: Job, world: &World) -> bool {
         let has_system = world.setup.workloads != Workloads::Absent;
-        let is_agent_witness = !machine.has_old_agent
-            && !self.histories.get(&machine.number).is_some_and(|one| one.awaits_preflight);
+        // Before the preflight check has passed, a workload system keeps jobs off the node.
+        let is_unused = self.histories.get(&machine.number).is_some_and(|one| one.awaits_preflight)
+            && (has_system || !machine.has_live_agent(world.now));
+        let is_agent_witness =
+            !machine.has_old_agent && !world.setup.ignores_gpu_processes && !is_unused;
         // A workload system answers for a silent agent. Without one, the last heartbeat counts once
         // the agent is lost.
         let by_agent = match machine.has_live_agent(world.now) {
@@ -195,22 +170,66 @@ impl Oracle {
                     && fleet.alerts().any(|alert| alert.over.is_none() && *alert.key == *one.key)
             })
         };
+        let history = self.histories.get(&machine.number);
+        let of_fault = history.and_then(|one| one.countdowns.get(&Reason::Fault));
+        let is_up = of_fault.is_some_and(|one| one.was_running && one.limit <= one.counted);
         let is_silent = self.is_witnessed(machine, machine.job?, world)
-            && !deadlines.any(|at| at > world.now)
+            && (is_up || !deadlines.any(|at| at > world.now))
             && !fleet.alerts().any(|one| one.over.is_none() && *one.subject == *subject)
             && !is_combined();
-        // Each command and each operation begins a wait of its own.
-        let (id, at) =
-            (operation.map(|one| one.id).unwrap_or_default(), drain.map_or(0, |one| one.at));
-        // So does the start of an operation's drain, which a pause can delay.
-        let draining = node.operation().filter(|one| one.step() == Some(Step::Drain));
-        let at = at.max(draining.and_then(|one| one.started_at).map_or(0, LogTime::as_ms));
-        // At level 2, an older drain becomes maintenance "from the time of the rise" (docs/upgrade.md).
+        // Each of the operator's commands begins a wait of its own. At level 2, an older drain becomes
+        // maintenance "from the time of the rise" (docs/upgrade.md).
+        let at = drain.map_or(0, |one| one.at);
         let at = if fleet.has_operations() { at.max(self.below_level_2_at) } else { at };
-        let message =
-            || format!("{} has waited for its job without an alert ({id} {at})", machine.id);
+        let message = || format!("{} has waited for its job without an alert ({at})", machine.id);
         is_silent.then(|| (Invariant::WaitsAreAlerted, message()))
     }
+}
+
+/// Returns the reasons whose time is running, with their limits. `is_old` is whether the time cannot
+/// be suspended.
+fn running_terms(
+    machine: &Machine,
+    has_fault: bool,
+    is_old: bool,
+    world: &World,
+    fleet: &FleetState,
+) -> Vec<(Reason, u64)> {
+    let Some(node) = fleet.node(&machine.id) else { return Vec::new() };
+    let (setup, controls) = (&world.setup.pools[machine.pool], &world.pools[machine.pool]);
+    let configured = setup.drain_deadline.map(|seconds| u64::from(seconds) * SECOND);
+    let limit = configured.unwrap_or(HOUR);
+    let may_run = is_old || world.allows_changes(machine.pool);
+    let has_breaker = fleet.stopped_by(node, LogTime::from_ms(world.now)).is_some();
+    let may_repair = is_old || (may_run && !has_breaker);
+    let is_dead = machine.stopped_in_boot == Some(machine.boots)
+        && world.has_scheduler()
+        && configured.is_none()
+        && node.maintenance_since().is_none();
+    let mut terms =
+        Vec::from_iter((is_dead && has_fault && may_repair).then_some((Reason::StoppedGpu, FATAL)));
+    if !fleet.has_operations() {
+        // Level 1 has no operations, and gives the drain for a fault an hour in any case.
+        let is_drained = node.status() == NodeStatus::Draining;
+        terms.extend(is_drained.then_some((Reason::Fault, limit.min(HOUR))));
+    }
+    // "A clock starts with the drain" (docs/jobs.md).
+    let Some(operation) = node.operation().filter(|one| one.drain.is_some()) else { return terms };
+    terms.extend((has_fault && may_repair).then_some((Reason::Fault, limit)));
+    let own = match operation.cause {
+        Cause::Operator => Some(limit).filter(|_| machine.request.is_some() && may_run),
+        Cause::Planned => {
+            let rollout =
+                controls.rollout.as_ref().filter(|one| is_old || one.stopped_at.is_none());
+            let seconds = rollout.and_then(|one| one.order.deadline).filter(|_| may_repair);
+            seconds.map(|seconds| u64::from(seconds) * SECOND)
+        }
+        Cause::ScaleDown if world.setup.workloads == Workloads::Absent => may_run.then_some(limit),
+        Cause::ScaleDown => configured.filter(|_| may_run),
+        _ => None,
+    };
+    terms.extend(own.map(|limit| (Reason::Operation(operation.id), limit)));
+    terms
 }
 
 /// Finds a job that holds all GPUs of a machine after XID 79, although nothing prevents its eviction.
@@ -221,8 +240,9 @@ pub(super) fn keeps_dead_job(
 ) -> Option<Finding> {
     let setup = &world.setup.pools[machine.pool];
     let is_stopping = |code, reported_at: Option<u64>| code == Some(79) && reported_at.is_some();
-    let is_well =
-        |one: &Machine| one.number == machine.number || status(one, fleet) == NodeStatus::Active;
+    // A mostly faulty pool is left alone (docs/safeguards.md).
+    let unwell =
+        world.members(machine.pool).filter(|one| status(one, fleet) != NodeStatus::Active).count();
     let is_kept = machine.listed_job(world.now)?.holds_all_gpus
         && machine.stopped_in_boot == Some(machine.boots)
         && machine
@@ -236,9 +256,9 @@ pub(super) fn keeps_dead_job(
         && machine.hold.is_none()
         && !machine.is_orphan
         && !machine.has_stale_record
+        && fleet.supports(navarch_fleet::Feature::Occupancy)
         && !is_stopped(world, fleet, machine.pool)
-        && world.members(machine.pool).filter(|one| !is_well(one)).count() * 4
-            < world.members(machine.pool).count();
+        && (unwell <= 2 || unwell * 100 <= world.members(machine.pool).count() * 55);
     let message = || format!("{} has kept a job on a stopped GPU", machine.id);
     is_kept.then(|| (Invariant::DeadJobsLeave, message()))
 }

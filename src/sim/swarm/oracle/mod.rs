@@ -121,8 +121,8 @@ pub(crate) struct Oracle {
     /// The last time at which Navarch could not act, because of a snapshot restore or a scheduler
     /// outage.
     impaired_at: u64,
-    /// The last time at which the feature level was below 3.
-    old_level_at: u64,
+    /// The most machines that each pool has wanted.
+    largest: BTreeMap<usize, usize>,
     /// The last time at which the feature level was below 2.
     below_level_2_at: u64,
     /// The start time of each current condition that is a violation if it lasts too long.
@@ -167,11 +167,13 @@ impl Oracle {
         findings.into_iter().next().map(at)
     }
 
+    /// Returns whether a restore or an outage of the workload system has just kept Navarch from acting.
+    fn is_impaired(&self, world: &World) -> bool {
+        world.now < self.impaired_at + 2 * REACTION
+    }
+
     fn remember(&mut self, world: &mut World, fleet: &FleetState) {
         let now = world.now;
-        if fleet.level() < 3 {
-            self.old_level_at = now;
-        }
         if fleet.level() < 2 {
             self.below_level_2_at = now;
         }
@@ -193,6 +195,8 @@ impl Oracle {
         let in_turn = world.live().filter(|machine| rollouts::is_in_turn(machine, fleet));
         self.in_turn = in_turn.map(|machine| machine.number).collect();
         for pool in 0..world.pools.len() {
+            let largest = self.largest.entry(pool).or_default();
+            *largest = wanted(world, fleet, pool).max(*largest);
             let members = world.members(pool).filter(|one| one.launched_at + REACTION <= now);
             if members.count() > wanted(world, fleet, pool) {
                 self.surplus_at.insert(pool, now);

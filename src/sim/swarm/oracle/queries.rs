@@ -1,6 +1,6 @@
 //! Queries about machines and pools that several invariants use.
 
-use navarch_fleet::{FleetState, LogTime};
+use navarch_fleet::{BreakerKey, FleetState, LogTime};
 use navarch_proto::api::NodeStatus;
 
 use super::REACTION;
@@ -30,7 +30,15 @@ pub(super) fn wanted(world: &World, fleet: &FleetState, pool: usize) -> usize {
 /// Returns whether the operator or a breaker has stopped Navarch from changing the pool.
 pub(super) fn is_stopped(world: &World, fleet: &FleetState, pool: usize) -> bool {
     let now = LogTime::from_ms(world.now);
-    !world.allows_changes(pool) || fleet.breakers().any(|(_, breaker)| breaker.is_open(now))
+    let keys = [BreakerKey::fleet(), BreakerKey::pool(&pool_name(pool))];
+    let machines = world.machines.iter().filter(|one| one.pool == pool);
+    let mut nodes = machines.filter_map(|one| fleet.node(&one.id)).filter(|node| !node.is_gone());
+    let has_open = fleet.breakers().any(|(_, breaker)| breaker.is_open(now));
+    let mut is_covered = || {
+        keys.iter().filter_map(|key| fleet.breaker(key)).any(|one| one.is_open(now))
+            || nodes.any(|node| fleet.stopped_by(node, now).is_some())
+    };
+    !world.allows_changes(pool) || (has_open && is_covered())
 }
 
 /// Returns the pools whose modes limit what Navarch does to the machine's node. An orphan's node has

@@ -5,11 +5,7 @@ use std::collections::BTreeSet;
 use navarch_fleet::{Cause, FleetState, MemberState, Node, RolloutState};
 use navarch_proto::api::NodeStatus;
 
-use super::{
-    Finding, Invariant, Oracle,
-    jobs::LOST,
-    queries::{has_losses, wanted},
-};
+use super::{Finding, Invariant, Oracle, jobs::LOST, queries::wanted};
 use crate::swarm::{
     setup::pool_name,
     world::{Machine, World},
@@ -69,7 +65,7 @@ impl Oracle {
             });
             let total = taken + stayed.count() + now.missing.min(before.missing);
             let limit = rollout.order.max_unavailable as usize;
-            if taken > 0 && total > limit && fleet.restored_ms() == 0 {
+            if taken > 0 && total > limit {
                 let name = pool_name(pool);
                 let message =
                     format!("{name} has {total} nodes unavailable; its rollout allows {limit}");
@@ -133,8 +129,7 @@ pub(super) fn is_stalled(world: &World, fleet: &FleetState, pool: usize) -> Opti
         && lost.count() < limit.max(1)
         && rollout.count(MemberState::InProgress) == 0
         && world.members(pool).count() == wanted(world, fleet, pool)
-        && world.live().filter(|one| one.pool == pool).all(is_fine)
-        && !has_losses(world, pool);
+        && world.live().filter(|one| one.pool == pool).all(is_fine);
     let message = || format!("the rollout of {} is not making progress", pool_name(pool));
     is_stalled.then(|| (Invariant::RolloutsProgress, message()))
 }

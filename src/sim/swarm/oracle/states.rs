@@ -42,7 +42,15 @@ impl Oracle {
         let mut findings: Vec<_> = quarantined(world, fleet).collect();
         findings.extend(world.live().filter_map(|one| self.is_falsely_drained(one, world)));
         let mut lasting = Vec::new();
-        if self.impaired_at + 2 * REACTION <= world.now {
+        if fleet.adoption().is_none() {
+            for machine in world.machines.iter().filter(|_| fleet.level() >= 3) {
+                lasting.extend(self.judge_display(machine, world, displays));
+            }
+            lasting.extend(
+                world.live().filter_map(|one| self.waits_silently(one, world, fleet, displays)),
+            );
+        }
+        if !self.is_impaired(world) {
             for machine in world.live() {
                 if may_cordon(machine, world) {
                     findings.extend(takes_work_despite_fault(machine, world));
@@ -53,12 +61,10 @@ impl Oracle {
                 }
                 findings.extend(lacks_backoff(machine, world));
                 lasting.extend(super::jobs::keeps_dead_job(machine, world, fleet));
-                lasting.extend(self.waits_silently(machine, world, fleet, displays));
                 lasting.extend(is_unused(machine, world, fleet));
                 lasting.extend(is_kept_idle(machine, world, fleet));
             }
             for machine in world.machines.iter().filter(|_| fleet.level() >= 3) {
-                lasting.extend(self.judge_display(machine, world, displays));
                 lasting.extend(super::external::leftover(machine, world, fleet));
             }
             for pool in (0..world.pools.len()).filter(|pool| !is_stopped(world, fleet, *pool)) {
@@ -92,7 +98,7 @@ impl Oracle {
     /// Checks the disruption budget against the machines that are drained only because of a fault.
     fn exceeds_budget(&self, world: &World, fleet: &FleetState, pool: usize) -> Option<Finding> {
         let setup = &world.setup.pools[pool];
-        let limit = (setup.max_nodes * setup.at_once_percent / 100).max(1) as usize;
+        let limit = (self.largest.get(&pool)? * setup.at_once_percent as usize / 100).max(1);
         let drained = world.members(pool).filter(|machine| {
             let active_at = self.active_at.get(&machine.number).copied().unwrap_or(0);
             let has_other_cause = machine.silent_at.max(machine.held_at) >= active_at
@@ -102,10 +108,13 @@ impl Oracle {
                 || is_in_turn(machine, fleet)
                 || is_left_to_owner(machine, fleet)
                 || super::rollouts::was_taken_over(machine, fleet)
+                || world.join_defect(machine).is_some()
                 || awaits_operator(machine, world);
+            // A blocked operation does not use the budget (docs/repairs.md).
+            let operation = fleet.node(&machine.id).and_then(|node| node.operation());
             !machine.faults.is_empty()
                 && !has_other_cause
-                && world.cloud.restart_errors.is_empty()
+                && operation.is_none_or(|one| one.attempts < 5 && !one.has_tried_repair())
                 && status(machine, fleet) == NodeStatus::Draining
         });
         let (drained, name) = (drained.count(), pool_name(pool));
@@ -127,8 +136,7 @@ fn quarantined(world: &World, fleet: &FleetState) -> impl Iterator<Item = Findin
         let (id, _) = uuid.strip_prefix("GPU-")?.rsplit_once('-')?;
         let machine = world.machines.iter().find(|machine| machine.id == id)?;
         let message = format!("{uuid} is quarantined, although {id} never had a hardware fault");
-        let is_wrong = machine.faulty_at == 0 && !machine.has_forgotten_work;
-        is_wrong.then_some((Invariant::QuarantineNeedsFault, message))
+        (machine.faulty_at == 0).then_some((Invariant::QuarantineNeedsFault, message))
     })
 }
 
@@ -258,9 +266,7 @@ fn is_kept_idle(machine: &Machine, world: &World, fleet: &FleetState) -> Option<
     // also cover for a machine that is faulty or that an operator has taken out of service.
     let has_spares = world.setup.pools[machine.pool].spares > 0;
     let is_covered = |one: &Machine| {
-        // "After a restore, it keeps an extra machine" for a silent one (docs/limits.md).
-        (one.hold.is_some() && !one.has_live_agent(world.now) && fleet.restored_ms() > 0)
-            || (one.job.is_some() && !world.accepts_work(one, fleet))
+        (one.job.is_some() && !world.accepts_work(one, fleet))
             || (has_spares && (one.hold.is_some() || one.awaits_reboot || !one.faults.is_empty()))
     };
     let is_idle =
@@ -318,13 +324,18 @@ fn is_short(world: &World, fleet: &FleetState, pool: usize) -> Option<Finding> {
     let (now, setup, name) = (world.now, &world.setup.pools[pool], pool_name(pool));
     let state = fleet.pool(&name)?;
     // A failed launch starts a backoff, which grows to at most two hours.
-    let cannot_launch = now < world.cloud.launch_failed_at + 2 * HOUR
+    let cannot_launch = now < world.pools[pool].launch_failed_at + 2 * HOUR
         || setup.preflight == Some(Preflight::Misspelled)
         || (!state.held_reason.is_empty() && (setup.has_cost_budget || has_losses(world, pool)));
+    // Other broken machines, or those of the last hour, can use up the disruption budget.
+    let is_troubled =
+        |one: &&Machine| !one.is_sound(now) || now < one.faulty_at.max(one.silent_at) + HOUR;
+    let may_lack_budget =
+        has_losses(world, pool) || world.members(pool).filter(is_troubled).count() > 1;
     let is_accounted_for = |machine: &&Machine| {
         let is_broken = !machine.is_sound(now) || is_interrupted(machine, now);
         let is_kept = !setup.auto_replace
-            || !state.replacement_held.is_empty()
+            || may_lack_budget
             || machine.job.is_some()
             || machine.up_at > now
             || machine.attempts_not_run > 0

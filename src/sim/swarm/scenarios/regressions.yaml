@@ -1,6 +1,6 @@
 # Scenarios that once failed, because of a bug in Navarch or in the oracle.
 seed: 8
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 25, nodes: 25, max_nodes: 26, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -35,7 +35,7 @@ events: [
   ]
 ---
 seed: 41
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 10, nodes: 10, max_nodes: 10, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -61,7 +61,7 @@ events: [
   ]
 ---
 seed: 57
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 9, spares: 2, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -78,7 +78,7 @@ events: [
   ]
 ---
 seed: 64
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 1, nodes: 3, max_nodes: 4, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 2, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: misspelled, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -102,7 +102,7 @@ events: [
   ]
 ---
 seed: 119
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 2, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [reboot], preflight: misspelled, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 5400}, {min_nodes: 2, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -128,7 +128,7 @@ events: [
   ]
 ---
 seed: 253
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 2, nodes: 4, max_nodes: 8, spares: 2, auto_replace: false, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 4, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}]}
 events: [
@@ -164,7 +164,7 @@ events: [
   ]
 ---
 seed: 492
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 7, nodes: 7, max_nodes: 8, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -193,7 +193,7 @@ events: [
   ]
 ---
 seed: 565
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 2, nodes: 5, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: demand, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -231,7 +231,7 @@ events: [
   ]
 ---
 seed: 765
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 3, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: 600}]}
 events: [
@@ -269,6 +269,7 @@ events: [
   {at: 5374, target: 10, fault: {kind: partition, lasts: 600}},
   {at: 5459, target: 0, command: {kind: raise-level}},
   {at: 5459, target: 0, command: {kind: raise-level}},
+  {at: 5459, target: 0, command: {kind: raise-level}},
   {at: 5695, target: 10, fault: {kind: xid, code: 48, fixed_by: reset-gpu}},
   ]
 ---
@@ -289,6 +290,7 @@ events: [
   {at: 2599, target: 31, fault: {kind: restart-errors, error: rate-limited, count: 8}},
   {at: 2828, target: 0, command: {kind: raise-level}},
   {at: 2828, target: 0, command: {kind: raise-level}},
+  {at: 2828, target: 0, command: {kind: raise-level}},
   {at: 4453, target: 7, command: {kind: rollout, action: reboot, max_unavailable: 1, max_surge: null, deadline: 300}},
   {at: 4962, target: 12, fault: {kind: restart-errors, error: rate-limited, count: 1}},
   {at: 5831, target: 36, command: {kind: scheduler-cordon, lasts: 2700, work: null}},
@@ -304,7 +306,7 @@ events: [
   ]
 ---
 seed: 1338
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 1, nodes: 9, max_nodes: 10, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: scheduled, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -327,7 +329,7 @@ events: [
   ]
 ---
 seed: 1356
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 1, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 5, max_nodes: 5, spares: 0, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: true, drain_deadline: 600}]}
 events: [
@@ -353,7 +355,7 @@ events: [
   ]
 ---
 seed: 1397
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 1, nodes: 7, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}]}
 events: [
@@ -383,7 +385,7 @@ events: [
   ]
 ---
 seed: 1564
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 3, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 4, nodes: 4, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}]}
 events: [
@@ -416,7 +418,7 @@ events: [
   ]
 ---
 seed: 1576
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 8, nodes: 8, max_nodes: 10, spares: 1, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -442,7 +444,7 @@ events: [
   ]
 ---
 seed: 1658
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 7, nodes: 7, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -472,7 +474,7 @@ events: [
   ]
 ---
 seed: 1927
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 11, nodes: 21, max_nodes: 23, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: misspelled, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -501,7 +503,7 @@ events: [
   ]
 ---
 seed: 1964
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 2, nodes: 3, max_nodes: 4, spares: 0, auto_replace: true, repairs: [reboot, repair-host], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 5, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -532,7 +534,7 @@ events: [
   ]
 ---
 seed: 2012
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 3, nodes: 3, max_nodes: 5, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}, {min_nodes: 2, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: true, drain_deadline: null}]}
 events: [
@@ -579,6 +581,7 @@ events: [
   {at: 3350, target: 9, fault: {kind: dead-machine, fixed_by: replace}},
   {at: 3412, target: 0, command: {kind: raise-level}},
   {at: 3412, target: 0, command: {kind: raise-level}},
+  {at: 3412, target: 0, command: {kind: raise-level}},
   {at: 5535, target: 19, command: {kind: cordon, lasts: 300, work: null}},
   {at: 5895, target: 19, fault: {kind: restart-errors, error: server-error, count: 1}},
   {at: 5905, target: 19, fault: {kind: xid, code: 48, fixed_by: reset-gpu}},
@@ -588,7 +591,7 @@ events: [
   ]
 ---
 seed: 2106
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 1, nodes: 13, max_nodes: 13, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 4, nodes: 8, max_nodes: 10, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: burn-in, reserved: true, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}]}
 events: [
@@ -627,6 +630,7 @@ events: [
   {at: 4955, target: 0, fault: {kind: failing-check, lasts: 300, fixed_by: reboot}},
   {at: 5074, target: 0, command: {kind: raise-level}},
   {at: 5074, target: 0, command: {kind: raise-level}},
+  {at: 5074, target: 0, command: {kind: raise-level}},
   {at: 6424, target: 38, fault: {kind: restart-errors, error: server-error, count: 8}},
   {at: 6428, target: 39, fault: {kind: restart-errors, error: server-error, count: 8}},
   {at: 6432, target: 40, fault: {kind: restart-errors, error: server-error, count: 8}},
@@ -645,11 +649,12 @@ events: [
   {at: 5541, target: 2, fault: {kind: notice, notice: maintenance, lead: 1209600, withdrawn_after: 180}},
   {at: 5627, target: 0, command: {kind: raise-level}},
   {at: 5627, target: 0, command: {kind: raise-level}},
+  {at: 5627, target: 0, command: {kind: raise-level}},
   {at: 5779, target: 2, command: {kind: cancel-operation, lasts: 300}},
   ]
 ---
 seed: 2387
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 3, nodes: 5, max_nodes: 5, spares: 0, auto_replace: true, repairs: [], preflight: misspelled, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -696,6 +701,7 @@ events: [
   {at: 2102, target: 32, fault: {kind: orphan, has_agent: false}},
   {at: 2383, target: 0, command: {kind: raise-level}},
   {at: 2383, target: 0, command: {kind: raise-level}},
+  {at: 2383, target: 0, command: {kind: raise-level}},
   {at: 2813, target: 18, fault: {kind: wrong-termination}},
   {at: 4764, target: 9, fault: {kind: orphan, has_agent: true}},
   {at: 5124, target: 9, fault: {kind: full-disk, lasts: 5400}},
@@ -713,6 +719,7 @@ duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: scheduled, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 3, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}]}
 events: [
   {at: 779, target: 10, fault: {kind: xid, code: 79, fixed_by: reboot}},
+  {at: 781, target: 0, command: {kind: raise-level}},
   {at: 781, target: 0, command: {kind: raise-level}},
   {at: 781, target: 0, command: {kind: raise-level}},
   {at: 1505, target: 38, command: {kind: open-breaker, lasts: 4800}},
@@ -743,6 +750,7 @@ events: [
   {at: 903, target: 1, command: {kind: cancel-operation, lasts: 1200}},
   {at: 949, target: 0, command: {kind: raise-level}},
   {at: 949, target: 0, command: {kind: raise-level}},
+  {at: 949, target: 0, command: {kind: raise-level}},
   {at: 1620, target: 4, fault: {kind: wrong-termination}},
   {at: 4260, target: 30, fault: {kind: partition, lasts: 600}},
   {at: 4264, target: 31, fault: {kind: partition, lasts: 600}},
@@ -755,7 +763,7 @@ events: [
   ]
 ---
 seed: 3492
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 5, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 3, nodes: 3, max_nodes: 4, spares: 0, auto_replace: false, repairs: [reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}]}
 events: [
@@ -794,7 +802,7 @@ events: [
   ]
 ---
 seed: 3515
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 4, nodes: 8, max_nodes: 9, spares: 0, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -809,7 +817,7 @@ events: [
   ]
 ---
 seed: 3519
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 2, nodes: 3, max_nodes: 4, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -858,7 +866,7 @@ events: [
   ]
 ---
 seed: 3921
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}]}
 events: [
@@ -881,6 +889,7 @@ events: [
   {at: 803, target: 10, fault: {kind: scheduler-outage, lasts: 720}},
   {at: 1028, target: 0, command: {kind: raise-level}},
   {at: 1028, target: 0, command: {kind: raise-level}},
+  {at: 1028, target: 0, command: {kind: raise-level}},
   {at: 1640, target: 13, fault: {kind: failing-check, lasts: null, fixed_by: repair-host}},
   {at: 1650, target: 13, command: {kind: toggle-auto-replace}},
   {at: 2217, target: 11, fault: {kind: failing-check, lasts: 300, fixed_by: repair-host}},
@@ -893,7 +902,7 @@ events: [
   ]
 ---
 seed: 4067
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 15, nodes: 15, max_nodes: 15, spares: 0, auto_replace: false, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: 5400}]}
 events: [
@@ -927,7 +936,7 @@ events: [
   ]
 ---
 seed: 4197
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 1, nodes: 7, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}]}
 events: [
@@ -962,7 +971,7 @@ events: [
   ]
 ---
 seed: 4221
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: false, old_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 16, nodes: 16, max_nodes: 18, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 3, max_nodes: 6, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -995,7 +1004,7 @@ events: [
   ]
 ---
 seed: 4334
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 7, nodes: 14, max_nodes: 18, spares: 2, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 4, nodes: 4, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}]}
 events: [
@@ -1053,10 +1062,11 @@ events: [
   {at: 5875, target: 16, fault: {kind: partition, lasts: 2400}},
   {at: 5990, target: 0, command: {kind: raise-level}},
   {at: 5990, target: 0, command: {kind: raise-level}},
+  {at: 5990, target: 0, command: {kind: raise-level}},
   ]
 ---
 seed: 4346
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 31, nodes: 31, max_nodes: 33, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -1081,7 +1091,7 @@ events: [
   ]
 ---
 seed: 4424
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: scheduled, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -1099,7 +1109,7 @@ events: [
   ]
 ---
 seed: 4452
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 5, nodes: 5, max_nodes: 7, spares: 1, auto_replace: true, repairs: [reboot], preflight: misspelled, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 3, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}]}
 events: [
@@ -1130,7 +1140,7 @@ events: [
   ]
 ---
 seed: 4585
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 8, nodes: 16, max_nodes: 17, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -1171,7 +1181,7 @@ events: [
   ]
 ---
 seed: 4830
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: false, agent_repairs: true, old_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 1, nodes: 10, max_nodes: 12, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: reactive, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}]}
 events: [
@@ -1194,7 +1204,7 @@ events: [
   ]
 ---
 seed: 187
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 8, spares: 2, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 4, max_nodes: 7, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -1230,7 +1240,7 @@ events: [
   ]
 ---
 seed: 1531
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 0, nodes: 5, max_nodes: 8, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}, {min_nodes: 1, nodes: 4, max_nodes: 5, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -1248,7 +1258,7 @@ events: [
   ]
 ---
 seed: 1881
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 0, nodes: 10, max_nodes: 10, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: true, autoscaling: demand, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 25, zones: [0, 5, 30], falls_back: true}}
 events: [
@@ -1279,7 +1289,7 @@ events: [
   ]
 ---
 seed: 2126
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 1, nodes: 8, max_nodes: 10, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], rack_size: 8}
 events: [
@@ -1306,7 +1316,7 @@ events: [
   ]
 ---
 seed: 2770
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 0, nodes: 4, max_nodes: 8, spares: 2, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 4, max_nodes: 8, spares: 2, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}]}
 events: [
@@ -1342,7 +1352,7 @@ events: [
   ]
 ---
 seed: 2981
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 3, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 25, zones: [0, 2, 3], falls_back: true}, rack_size: 4}
 events: [
@@ -1358,7 +1368,7 @@ events: [
   ]
 ---
 seed: 3554
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: false, old_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 1, nodes: 9, max_nodes: 10, spares: 0, auto_replace: false, repairs: [reboot, repair-host], preflight: null, reserved: true, autoscaling: demand, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}], rack_size: 5}
 events: [
@@ -1409,7 +1419,7 @@ events: [
   ]
 ---
 seed: 3588
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 1, nodes: 32, max_nodes: 36, spares: 2, auto_replace: true, repairs: [repair-host], preflight: null, reserved: true, autoscaling: scheduled, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -1431,7 +1441,7 @@ events: [
   ]
 ---
 seed: 4674
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 2, nodes: 12, max_nodes: 14, spares: 0, auto_replace: false, repairs: [reboot], preflight: misspelled, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 12, max_nodes: 14, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}]}
 events: [
@@ -1464,7 +1474,7 @@ events: [
   ]
 ---
 seed: 5302
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: false, agent_repairs: false, old_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 1, nodes: 9, max_nodes: 11, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 7, nodes: 14, max_nodes: 16, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -1485,6 +1495,7 @@ events: [
   {at: 1577, target: 8, fault: {kind: scheduler-outage, lasts: 660}},
   {at: 1835, target: 0, command: {kind: raise-level}},
   {at: 1835, target: 0, command: {kind: raise-level}},
+  {at: 1835, target: 0, command: {kind: raise-level}},
   {at: 3723, target: 6, fault: {kind: notice, notice: reboot, lead: 43200, withdrawn_after: 30}},
   {at: 4083, target: 6, fault: {kind: launch-refusals, error: server-error, lasts: 1440}},
   {at: 4153, target: 2, command: {kind: pause, lasts: 1200}},
@@ -1501,6 +1512,7 @@ events: [
   {at: 1608, target: 34, command: {kind: restore, age: 1200}},
   {at: 1762, target: 0, command: {kind: raise-level}},
   {at: 1762, target: 0, command: {kind: raise-level}},
+  {at: 1762, target: 0, command: {kind: raise-level}},
   {at: 2013, target: 24, command: {kind: rollout, action: reset-gpu, max_unavailable: 1, max_surge: null, deadline: 300}},
   {at: 2193, target: 24, fault: {kind: notice, notice: reclaim, lead: 120, withdrawn_after: null}},
   {at: 2193, target: 24, command: {kind: scale, by: -3}},
@@ -1509,7 +1521,7 @@ events: [
   ]
 ---
 seed: 6725
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 1, nodes: 7, max_nodes: 11, spares: 2, auto_replace: true, repairs: [repair-host], preflight: burn-in, reserved: true, autoscaling: null, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: 600}], site: {boot_minutes: 5, zones: [0, 4, 27], falls_back: true}, rack_size: 5}
 events: [
@@ -1528,7 +1540,7 @@ events: [
   ]
 ---
 seed: 6771
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 7, spares: 1, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: true, drain_deadline: 5400}, {min_nodes: 1, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -1552,7 +1564,7 @@ events: [
   ]
 ---
 seed: 7200
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 1, nodes: 7, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -1579,7 +1591,7 @@ events: [
   ]
 ---
 seed: 7390
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 2, nodes: 23, max_nodes: 23, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -1611,7 +1623,7 @@ events: [
   ]
 ---
 seed: 7707
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 2, nodes: 4, max_nodes: 4, spares: 0, auto_replace: false, repairs: [reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 9, nodes: 9, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: misspelled, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -1641,7 +1653,7 @@ events: [
   ]
 ---
 seed: 7808
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 1, nodes: 6, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
 events: [
@@ -1673,7 +1685,7 @@ events: [
   ]
 ---
 seed: 7981
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 1, nodes: 6, max_nodes: 8, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: 600}], site: {boot_minutes: 16, zones: [0, 3, 3], falls_back: false}}
 events: [
@@ -1690,7 +1702,7 @@ events: [
   ]
 ---
 seed: 8271
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 3, nodes: 5, max_nodes: 7, spares: 2, auto_replace: true, repairs: [], preflight: misspelled, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}]}
 events: [
@@ -1713,7 +1725,7 @@ events: [
   ]
 ---
 seed: 8687
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 5, nodes: 10, max_nodes: 12, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], rack_size: 5}
 events: [
@@ -1737,7 +1749,7 @@ events: [
   ]
 ---
 seed: 8847
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 2, nodes: 3, max_nodes: 5, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -1766,7 +1778,7 @@ events: [
   ]
 ---
 seed: 8909
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 2, nodes: 5, max_nodes: 6, spares: 1, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 0, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: true, autoscaling: demand, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 600}], site: {boot_minutes: 25, zones: [2, 5, 5], falls_back: false}, rack_size: 5}
 events: [
@@ -1804,7 +1816,7 @@ events: [
   ]
 ---
 seed: 9202
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 2, nodes: 3, max_nodes: 4, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 2, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -1829,7 +1841,7 @@ events: [
   ]
 ---
 seed: 9406
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 0, nodes: 3, max_nodes: 4, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 4, max_nodes: 5, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -1860,7 +1872,7 @@ events: [
   ]
 ---
 seed: 9616
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 1, nodes: 10, max_nodes: 12, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -1896,7 +1908,7 @@ events: [
   ]
 ---
 seed: 89
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 8, nodes: 8, max_nodes: 10, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 25, zones: [2, 4, 4], falls_back: false}, rack_size: 4}
 events: [
@@ -1905,7 +1917,7 @@ events: [
   ]
 ---
 seed: 225
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: false, old_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 15, nodes: 15, max_nodes: 16, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}, {min_nodes: 1, nodes: 16, max_nodes: 18, spares: 0, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 25, zones: [2, 16, 16], falls_back: false}}
 events: [
@@ -1914,7 +1926,7 @@ events: [
   ]
 ---
 seed: 513
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 5, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 1, nodes: 3, max_nodes: 3, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 25, zones: [0, 4, 4], falls_back: true}}
 events: [
@@ -1925,7 +1937,7 @@ events: [
   ]
 ---
 seed: 707
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 1, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}, {min_nodes: 1, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
 events: [
@@ -1937,7 +1949,7 @@ events: [
   ]
 ---
 seed: 747
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 2, nodes: 10, max_nodes: 12, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -1948,7 +1960,7 @@ events: [
   ]
 ---
 seed: 1104
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 2, nodes: 5, max_nodes: 6, spares: 1, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 2, nodes: 5, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: 5400}]}
 events: [
@@ -1976,10 +1988,11 @@ events: [
   {at: 7058, target: 37, fault: {kind: notice, notice: reboot, lead: 43200, withdrawn_after: null}},
   {at: 7848, target: 0, command: {kind: raise-level}},
   {at: 7848, target: 0, command: {kind: raise-level}},
+  {at: 7848, target: 0, command: {kind: raise-level}},
   ]
 ---
 seed: 2707
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 1, nodes: 10, max_nodes: 14, spares: 2, auto_replace: true, repairs: [reboot, repair-host], preflight: burn-in, reserved: true, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -1991,7 +2004,7 @@ events: [
   ]
 ---
 seed: 2858
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 4, nodes: 8, max_nodes: 10, spares: 0, auto_replace: false, repairs: [repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
 events: [
@@ -2005,7 +2018,7 @@ events: [
   ]
 ---
 seed: 4092
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 1, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}]}
 events: [
@@ -2023,10 +2036,11 @@ events: [
   {at: 4996, target: 24, fault: {kind: xid, code: 119, fixed_by: reboot}},
   {at: 5518, target: 0, command: {kind: raise-level}},
   {at: 5518, target: 0, command: {kind: raise-level}},
+  {at: 5518, target: 0, command: {kind: raise-level}},
   ]
 ---
 seed: 4526
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 3, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: true, drain_deadline: null}], rack_size: 8}
 events: [
@@ -2036,7 +2050,7 @@ events: [
   ]
 ---
 seed: 11
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: false, old_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 3, nodes: 6, max_nodes: 8, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
 events: [
@@ -2046,7 +2060,7 @@ events: [
   ]
 ---
 seed: 17
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 3, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: reactive, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 5, max_nodes: 9, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [0, 6, 36], falls_back: false}, rack_size: 4}
 events: [
@@ -2054,7 +2068,7 @@ events: [
   ]
 ---
 seed: 24
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 8, nodes: 8, max_nodes: 12, spares: 2, auto_replace: true, repairs: [repair-host], preflight: burn-in, reserved: true, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -2069,7 +2083,7 @@ events: [
   ]
 ---
 seed: 32
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 14, nodes: 27, max_nodes: 31, spares: 2, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], rack_size: 8}
 events: [
@@ -2077,14 +2091,14 @@ events: [
   ]
 ---
 seed: 42
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 3, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 5, max_nodes: 7, spares: 2, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
   ]
 ---
 seed: 43
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: true, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 1, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 1, nodes: 5, max_nodes: 6, spares: 0, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -2092,7 +2106,7 @@ events: [
   ]
 ---
 seed: 58
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 5, nodes: 5, max_nodes: 7, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: scheduled, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -2106,11 +2120,12 @@ setup: {workloads: webhook, observe: false, two_providers: false, default_timeou
 events: [
   {at: 611, target: 0, command: {kind: raise-level}},
   {at: 611, target: 0, command: {kind: raise-level}},
+  {at: 611, target: 0, command: {kind: raise-level}},
   {at: 3481, target: 34, fault: {kind: partition, lasts: 2400}},
   ]
 ---
 seed: 194
-level: 3
+level: 4
 duration: 7500
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 1, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], reserved: false, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 300, external: {mode: repair, replace: label, selects: false}}]}
 events: [
@@ -2119,7 +2134,7 @@ events: [
   ]
 ---
 seed: 124
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 1, nodes: 4, max_nodes: 7, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 4, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: true, drain_deadline: 600}], site: {boot_minutes: 5, zones: [2, 0], falls_back: false}}
 events: [
@@ -2128,7 +2143,7 @@ events: [
   ]
 ---
 seed: 431
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 5, nodes: 9, max_nodes: 11, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
 events: [
@@ -2136,7 +2151,7 @@ events: [
   ]
 ---
 seed: 463
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 8, nodes: 8, max_nodes: 10, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: cordon, replace: manual, selects: false}}, {min_nodes: 4, nodes: 4, max_nodes: 4, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: manual, selects: false}}]}
 events: [
@@ -2145,7 +2160,7 @@ events: [
   ]
 ---
 seed: 246
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 4, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: observe, replace: karpenter, selects: false}}, {min_nodes: 1, nodes: 16, max_nodes: 17, spares: 0, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -2155,7 +2170,7 @@ events: [
   ]
 ---
 seed: 586
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 0, nodes: 9, max_nodes: 11, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}], site: {boot_minutes: 5, zones: [1, 2], falls_back: false}}
 events: [
@@ -2169,7 +2184,7 @@ events: [
   ]
 ---
 seed: 1099
-level: 3
+level: 4
 duration: 36000
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 1, nodes: 8, max_nodes: 10, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: manual, selects: false}}]}
 events: [
@@ -2185,10 +2200,11 @@ events: [
   {at: 2567, target: 30, command: {kind: repair, action: reset-gpu}},
   {at: 3643, target: 0, command: {kind: raise-level}},
   {at: 3643, target: 0, command: {kind: raise-level}},
+  {at: 3643, target: 0, command: {kind: raise-level}},
   ]
 ---
 seed: 1488
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 1, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: misspelled, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 5, max_nodes: 5, spares: 0, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [1, 12], falls_back: false}}
 events: [
@@ -2198,7 +2214,7 @@ events: [
   ]
 ---
 seed: 95228313
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 0, nodes: 5, max_nodes: 7, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 25, zones: [0, 2, 3], falls_back: false}}
 events: [
@@ -2208,7 +2224,7 @@ events: [
   ]
 ---
 seed: 95228368
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 9, nodes: 9, max_nodes: 10, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -2220,7 +2236,7 @@ events: [
   ]
 ---
 seed: 1917
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 0, nodes: 7, max_nodes: 9, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 2, zones: [2, 12], falls_back: false, single_zone: true}}
 events: [
@@ -2240,7 +2256,7 @@ events: [
   ]
 ---
 seed: 6915522
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 8, spares: 1, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 2, nodes: 13, max_nodes: 13, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -2251,7 +2267,7 @@ events: [
   ]
 ---
 seed: 6915582
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 0, nodes: 11, max_nodes: 13, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 16, zones: [2, 0], falls_back: false, single_zone: true}}
 events: [
@@ -2271,10 +2287,11 @@ events: [
   {at: 1475, target: 0, command: {kind: terminate, deadline: 5400}},
   {at: 6324, target: 0, command: {kind: raise-level}},
   {at: 6324, target: 0, command: {kind: raise-level}},
+  {at: 6324, target: 0, command: {kind: raise-level}},
   ]
 ---
 seed: 81313919
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 2, nodes: 3, max_nodes: 7, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 5, nodes: 5, max_nodes: 8, spares: 1, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
 events: [
@@ -2293,10 +2310,11 @@ events: [
   {at: 2715, target: 11, command: {kind: terminate, deadline: 5400}},
   {at: 2871, target: 0, command: {kind: raise-level}},
   {at: 2871, target: 0, command: {kind: raise-level}},
+  {at: 2871, target: 0, command: {kind: raise-level}},
   ]
 ---
 seed: 0
-level: 3
+level: 4
 duration: 5715
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 0, scripted_jobs: true, pools: [{min_nodes: 0, nodes: 1, max_nodes: 2, spares: 0, auto_replace: true, repairs: [reboot], reserved: false, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}]}
 events: [
@@ -2317,6 +2335,7 @@ events: [
   {at: 1000, target: 0, command: {kind: terminate, deadline: 5400}},
   {at: 1015, target: 0, command: {kind: raise-level}},
   {at: 1015, target: 0, command: {kind: raise-level}},
+  {at: 1015, target: 0, command: {kind: raise-level}},
   ]
 ---
 seed: 129601821
@@ -2328,10 +2347,11 @@ events: [
   {at: 1363, target: 5, command: {kind: scheduler-cordon, lasts: 4800, work: driver-upgrade}},
   {at: 2353, target: 0, command: {kind: raise-level}},
   {at: 2353, target: 0, command: {kind: raise-level}},
+  {at: 2353, target: 0, command: {kind: raise-level}},
   ]
 ---
 seed: 129601803
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 5, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: manual, selects: false}}, {min_nodes: 4, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}]}
 events: [
@@ -2341,7 +2361,7 @@ events: [
   ]
 ---
 seed: 129602089
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 1, nodes: 10, max_nodes: 11, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: manual, selects: false}}, {min_nodes: 2, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot, repair-host], preflight: burn-in, reserved: true, autoscaling: reactive, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}], site: {boot_minutes: 5, zones: [0, 7, 42], falls_back: true}}
 events: [
@@ -2350,7 +2370,7 @@ events: [
   ]
 ---
 seed: 129602143
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 4, nodes: 7, max_nodes: 9, spares: 0, auto_replace: false, repairs: [], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}]}
 events: [
@@ -2361,7 +2381,7 @@ events: [
   ]
 ---
 seed: 200261
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 2, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}, {min_nodes: 2, nodes: 5, max_nodes: 9, spares: 2, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 25, zones: [2, 5, 33], falls_back: false}, rack_size: 5}
 events: [
@@ -2379,6 +2399,7 @@ events: [
   {at: 1221, target: 2, fault: {kind: dark-rack, lasts: 4800}},
   {at: 2221, target: 0, command: {kind: raise-level}},
   {at: 2221, target: 0, command: {kind: raise-level}},
+  {at: 2221, target: 0, command: {kind: raise-level}},
   ]
 ---
 seed: 200412
@@ -2390,10 +2411,11 @@ events: [
   {at: 2819, target: 20, command: {kind: drain, lasts: 4800, deadline: null}},
   {at: 5510, target: 0, command: {kind: raise-level}},
   {at: 5510, target: 0, command: {kind: raise-level}},
+  {at: 5510, target: 0, command: {kind: raise-level}},
   ]
 ---
 seed: 200423
-level: 3
+level: 4
 duration: 57600
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 0, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}], site: {boot_minutes: 2, zones: [2, 2], falls_back: false}, rack_size: 5}
 events: [
@@ -2407,7 +2429,7 @@ events: [
   ]
 ---
 seed: 200796
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 1, nodes: 10, max_nodes: 11, spares: 0, auto_replace: true, repairs: [reboot, repair-host], preflight: burn-in, reserved: false, autoscaling: scheduled, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -2417,7 +2439,7 @@ events: [
   ]
 ---
 seed: 200933
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 4, nodes: 8, max_nodes: 10, spares: 2, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null, external: {mode: cordon, replace: manual, selects: false}}, {min_nodes: 8, nodes: 8, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}], site: {boot_minutes: 25, zones: [0, 9, 9], falls_back: true}, rack_size: 8}
 events: [
@@ -2426,7 +2448,7 @@ events: [
   ]
 ---
 seed: 201394
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 15, nodes: 15, max_nodes: 16, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: label, selects: false}}, {min_nodes: 1, nodes: 16, max_nodes: 18, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -2435,7 +2457,7 @@ events: [
   ]
 ---
 seed: 201429
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 3, nodes: 6, max_nodes: 6, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400, external: {mode: cordon, replace: label, selects: true}}], site: {boot_minutes: 16, zones: [0, 3, 3], falls_back: false}}
 events: [
@@ -2444,7 +2466,7 @@ events: [
   ]
 ---
 seed: 201444
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 0, nodes: 4, max_nodes: 6, spares: 2, auto_replace: true, repairs: [reboot, repair-host], preflight: null, reserved: true, autoscaling: demand, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 4, max_nodes: 4, spares: 0, auto_replace: false, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -2466,10 +2488,11 @@ events: [
   {at: 810, target: 0, fault: {kind: orphan, has_agent: true}},
   {at: 1170, target: 0, command: {kind: raise-level}},
   {at: 1170, target: 0, command: {kind: raise-level}},
+  {at: 1170, target: 0, command: {kind: raise-level}},
   ]
 ---
 seed: 201556
-level: 3
+level: 4
 duration: 57600
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 1, nodes: 3, max_nodes: 5, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 5, max_nodes: 9, spares: 2, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}], site: {boot_minutes: 5, zones: [2, 2], falls_back: false, single_zone: true}}
 events: [
@@ -2479,7 +2502,7 @@ events: [
   ]
 ---
 seed: 201563
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 1, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reboot], preflight: misspelled, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: cordon, replace: manual, selects: false}}], rack_size: 5}
 events: [
@@ -2497,10 +2520,11 @@ events: [
   {at: 3004, target: 21, command: {kind: restore, age: 1020}},
   {at: 3616, target: 0, command: {kind: raise-level}},
   {at: 3616, target: 0, command: {kind: raise-level}},
+  {at: 3616, target: 0, command: {kind: raise-level}},
   ]
 ---
 seed: 400181
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 2, nodes: 4, max_nodes: 4, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 2, nodes: 4, max_nodes: 6, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 16, zones: [0, 4, 24], falls_back: true}, rack_size: 4}
 events: [
@@ -2514,7 +2538,7 @@ events: [
   ]
 ---
 seed: 400192
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 5, nodes: 5, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}, {min_nodes: 1, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}]}
 events: [
@@ -2532,6 +2556,7 @@ events: [
   {at: 4065, target: 26, command: {kind: scale, by: -2}},
   {at: 5676, target: 0, command: {kind: raise-level}},
   {at: 5676, target: 0, command: {kind: raise-level}},
+  {at: 5676, target: 0, command: {kind: raise-level}},
   ]
 ---
 seed: 202233
@@ -2543,10 +2568,11 @@ events: [
   {at: 1474, target: 7, fault: {kind: dead-agent, lasts: null}},
   {at: 3087, target: 0, command: {kind: raise-level}},
   {at: 3087, target: 0, command: {kind: raise-level}},
+  {at: 3087, target: 0, command: {kind: raise-level}},
   ]
 ---
 seed: 202293
-level: 3
+level: 4
 duration: 57600
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: true, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 0, nodes: 13, max_nodes: 15, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 0, nodes: 5, max_nodes: 7, spares: 2, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 16, zones: [3, 12], falls_back: false, single_zone: true}}
 events: [
@@ -2556,40 +2582,8 @@ events: [
   {at: 5541, target: 1, fault: {kind: gang, nodes: 5, lasts: 57600, returns_every: null}},
   ]
 ---
-seed: 202349
-level: 3
-duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 4, nodes: 7, max_nodes: 11, spares: 2, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [0, 4, 27], falls_back: false}, rack_size: 4}
-events: [
-  {at: 3366, target: 39, command: {kind: repair, action: replace}},
-  {at: 3496, target: 39, command: {kind: pause-fleet, lasts: 2700, expires: false}},
-  {at: 3817, target: 3, fault: {kind: dead-machine, fixed_by: replace}},
-  {at: 5445, target: 35, fault: {kind: dead-machine, fixed_by: reboot}},
-  {at: 5815, target: 35, fault: {kind: dead-machine, fixed_by: reboot}},
-  {at: 6472, target: 9, fault: {kind: dark-rack, lasts: 4800}},
-  {at: 6892, target: 14, fault: {kind: dead-machine, fixed_by: reboot}},
-  {at: 6992, target: 9, fault: {kind: dead-machine, fixed_by: replace}},
-  {at: 7112, target: 9, command: {kind: repair, action: reboot}},
-  ]
----
-seed: 202382
-level: 3
-duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 0, nodes: 4, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}, {min_nodes: 0, nodes: 5, max_nodes: 8, spares: 1, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
-events: [
-  {at: 0, target: 0, fault: {kind: jobs, count: 8}},
-  {at: 0, target: 1, fault: {kind: jobs, count: 10}},
-  {at: 1216, target: 36, fault: {kind: partition, lasts: 120}},
-  {at: 1293, target: 3, command: {kind: repeat-drain, deadline: 5400}},
-  {at: 1445, target: 8, fault: {kind: vanish}},
-  {at: 4542, target: 28, fault: {kind: bad-launches, defect: is-rejected, count: 2}},
-  {at: 4542, target: 28, fault: {kind: unplaceable-jobs, count: 2, lasts: 10800, is_evident: false}},
-  {at: 4951, target: 34, command: {kind: cordon, lasts: 4800, work: firmware-update}},
-  {at: 5026, target: 19, command: {kind: restore, age: 120}},
-  ]
----
 seed: 202400
-level: 3
+level: 4
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 1, nodes: 7, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: label, selects: true}}], rack_size: 8}
 events: [
@@ -2607,4 +2601,292 @@ events: [
   {at: 6029, target: 10, fault: {kind: stray-job, lasts: 4800, listed_after: 0}},
   {at: 6086, target: 0, command: {kind: raise-level}},
   {at: 6086, target: 0, command: {kind: raise-level}},
+  {at: 6086, target: 0, command: {kind: raise-level}},
+  ]
+---
+seed: 770000729
+level: 4
+duration: 57600
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: false, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 0, nodes: 11, max_nodes: 12, spares: 0, auto_replace: true, repairs: [], preflight: misspelled, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 16, max_nodes: 18, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 2, zones: [3, 0], falls_back: false, single_zone: true}, rack_size: 4}
+events: [
+  {at: 1773, target: 1, fault: {kind: gang, nodes: 3, lasts: 3600, returns_every: null}},
+  {at: 3086, target: 1, fault: {kind: jobs, count: 3}},
+  {at: 4844, target: 39, fault: {kind: endless-job}},
+  {at: 4874, target: 39, command: {kind: drain, lasts: 4800, deadline: null}},
+  {at: 5000, target: 35, fault: {kind: dark-rack, lasts: 4800}},
+  ]
+---
+seed: 770000885
+level: 1
+duration: 14400
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 4, nodes: 8, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 4, nodes: 7, max_nodes: 8, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
+events: [
+  {at: 1335, target: 8, command: {kind: open-breaker, lasts: 300}},
+  {at: 1495, target: 8, command: {kind: toggle-auto-replace}},
+  {at: 1500, target: 8, command: {kind: terminate, deadline: 3600}},
+  {at: 1677, target: 37, fault: {kind: dark-rack, lasts: 4800}},
+  {at: 4665, target: 0, command: {kind: raise-level}},
+  {at: 4665, target: 0, command: {kind: raise-level}},
+  {at: 4665, target: 0, command: {kind: raise-level}},
+  {at: 4895, target: 25, fault: {kind: xid, code: 48, fixed_by: reset-gpu}},
+  ]
+---
+seed: 770000936
+level: 4
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 0, nodes: 23, max_nodes: 23, spares: 0, auto_replace: true, repairs: [reboot, repair-host], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}], rack_size: 4}
+events: [
+  {at: 0, target: 0, fault: {kind: jobs, count: 46}},
+  {at: 2138, target: 25, fault: {kind: dark-rack, lasts: 2400}},
+  {at: 2777, target: 30, command: {kind: scheduler-cordon, lasts: 4800, work: driver-upgrade}},
+  {at: 2897, target: 30, fault: {kind: partition, lasts: 2400}},
+  {at: 3017, target: 30, fault: {kind: notice, notice: reclaim, lead: 120, withdrawn_after: null}},
+  ]
+---
+seed: 770000940
+level: 4
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 1, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 5, nodes: 10, max_nodes: 13, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 600, target: 0, command: {kind: drain, lasts: 300, deadline: 300}},
+  {at: 600, target: 0, fault: {kind: orphan, has_agent: true}},
+  {at: 720, target: 0, fault: {kind: notice, notice: reclaim, lead: 120, withdrawn_after: null}},
+  ]
+---
+seed: 770001355
+level: 4
+duration: 14400
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 2, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 2, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 6104, target: 11, fault: {kind: failing-check, lasts: null, fixed_by: repair-host}},
+  {at: 6108, target: 12, fault: {kind: failing-check, lasts: null, fixed_by: repair-host}},
+  {at: 6112, target: 13, fault: {kind: failing-check, lasts: null, fixed_by: repair-host}},
+  {at: 6116, target: 14, fault: {kind: failing-check, lasts: null, fixed_by: repair-host}},
+  {at: 6120, target: 15, fault: {kind: failing-check, lasts: null, fixed_by: repair-host}},
+  {at: 6124, target: 16, fault: {kind: failing-check, lasts: null, fixed_by: repair-host}},
+  {at: 6128, target: 17, fault: {kind: failing-check, lasts: null, fixed_by: repair-host}},
+  {at: 6144, target: 11, fault: {kind: dead-machine, fixed_by: reboot}},
+  ]
+---
+seed: 770001423
+level: 4
+duration: 14400
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: false, agent_repairs: true, old_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 1, nodes: 10, max_nodes: 12, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}]}
+events: [
+  {at: 720, target: 0, fault: {kind: notice, notice: reclaim, lead: 120, withdrawn_after: null}},
+  {at: 5239, target: 19, fault: {kind: notice, notice: maintenance, lead: 3600, withdrawn_after: null}},
+  {at: 5249, target: 19, fault: {kind: xid, code: 79, fixed_by: repair-host}},
+  {at: 5387, target: 18, command: {kind: set-spares, spares: 1}},
+  {at: 6492, target: 30, command: {kind: scale, by: -3}},
+  {at: 6892, target: 30, fault: {kind: dead-agent, lasts: null}},
+  {at: 6912, target: 30, command: {kind: uncordon}},
+  ]
+---
+seed: 770002547
+level: 4
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 1, nodes: 11, max_nodes: 13, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: label, selects: false}}], rack_size: 4}
+events: [
+  {at: 4308, target: 21, command: {kind: toggle-auto-replace}},
+  {at: 4604, target: 20, fault: {kind: dead-agent, lasts: null}},
+  {at: 4644, target: 20, fault: {kind: notice, notice: maintenance, lead: 3600, withdrawn_after: null}},
+  ]
+---
+seed: 770003021
+level: 4
+duration: 14400
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 3, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 3, nodes: 3, max_nodes: 7, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: scheduled, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 16, zones: [2, 4, 24], falls_back: true}, rack_size: 5}
+events: [
+  {at: 964, target: 1, fault: {kind: stray-job, lasts: 4800, listed_after: 0}},
+  ]
+---
+seed: 770003211
+level: 4
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 0, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: true, drain_deadline: 5400}, {min_nodes: 0, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: 5400}]}
+events: [
+  {at: 0, target: 0, fault: {kind: jobs, count: 6}},
+  {at: 0, target: 1, fault: {kind: jobs, count: 6}},
+  {at: 1085, target: 34, fault: {kind: bad-launches, defect: never-joins, count: 1}},
+  {at: 1085, target: 34, fault: {kind: unplaceable-jobs, count: 3, lasts: 10800, is_evident: false}},
+  {at: 3630, target: 0, command: {kind: pause-fleet, lasts: 2700, expires: false}},
+  {at: 5958, target: 31, fault: {kind: xid, code: 54, fixed_by: repair-host}},
+  {at: 6179, target: 28, fault: {kind: xid, code: 54, fixed_by: repair-host}},
+  ]
+---
+seed: 770003365
+level: 1
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 9, nodes: 9, max_nodes: 10, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: scheduled, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 851, target: 3, fault: {kind: xid, code: 79, fixed_by: reboot}},
+  {at: 1026, target: 0, command: {kind: raise-level}},
+  {at: 1026, target: 0, command: {kind: raise-level}},
+  {at: 1026, target: 0, command: {kind: raise-level}},
+  ]
+---
+seed: 0
+level: 4
+duration: 10800
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: true, agent_repairs: true, old_agents_percent: 100, job_gap: 0, scripted_jobs: true, pools: [{min_nodes: 5, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], reserved: false, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 600, target: 0, fault: {kind: stray-job}},
+  {at: 900, target: 0, fault: {kind: failing-check, lasts: 600, fixed_by: reboot}},
+]
+---
+seed: 0
+level: 4
+duration: 46800
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 0, scripted_jobs: true, pools: [{min_nodes: 5, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], reserved: false, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 600, target: 0, fault: {kind: stray-job, listed_after: 0}},
+  {at: 900, target: 0, fault: {kind: xid, code: 79, fixed_by: reboot}},
+  {at: 3900, target: 0, fault: {kind: dead-agent, lasts: 180}},
+  {at: 6900, target: 0, fault: {kind: dead-agent, lasts: 180}},
+  {at: 9900, target: 0, fault: {kind: dead-agent, lasts: 180}},
+  {at: 12900, target: 0, fault: {kind: dead-agent, lasts: 180}},
+  {at: 15900, target: 0, fault: {kind: dead-agent, lasts: 180}},
+  {at: 18900, target: 0, fault: {kind: dead-agent, lasts: 180}},
+  {at: 21900, target: 0, fault: {kind: dead-agent, lasts: 180}},
+  {at: 24900, target: 0, fault: {kind: dead-agent, lasts: 180}},
+  {at: 27900, target: 0, fault: {kind: dead-agent, lasts: 180}},
+  {at: 30900, target: 0, fault: {kind: dead-agent, lasts: 180}},
+  {at: 33900, target: 0, fault: {kind: dead-agent, lasts: 180}},
+  {at: 36900, target: 0, fault: {kind: dead-agent, lasts: 180}},
+  {at: 39900, target: 0, fault: {kind: dead-agent, lasts: 180}},
+  {at: 42900, target: 0, fault: {kind: dead-agent, lasts: 180}},
+  {at: 45900, target: 0, fault: {kind: dead-agent, lasts: 180}},
+]
+---
+seed: 970000060
+level: 1
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 15, nodes: 29, max_nodes: 31, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}]}
+events: [
+  {at: 1690, target: 0, command: {kind: raise-level}},
+  {at: 1690, target: 0, command: {kind: raise-level}},
+  {at: 1690, target: 0, command: {kind: raise-level}},
+  {at: 3777, target: 27, command: {kind: repair, action: replace}},
+  {at: 4925, target: 27, fault: {kind: termination-refusals, lasts: 1800}},
+  {at: 4990, target: 31, command: {kind: scale, by: -2}},
+  {at: 5010, target: 31, fault: {kind: stray-job, lasts: 4800, listed_after: 120}},
+  {at: 7031, target: 34, fault: {kind: notice, notice: reclaim, lead: 120, withdrawn_after: null}},
+  {at: 7031, target: 34, command: {kind: open-breaker, lasts: 4800}},
+  {at: 7155, target: 35, fault: {kind: full-disk, lasts: 1800}},
+  ]
+---
+seed: 970000393
+level: 4
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: true, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 0, nodes: 10, max_nodes: 12, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 6, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: burn-in, reserved: true, autoscaling: demand, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 5400}], site: {boot_minutes: 16, zones: [0, 8, 48], falls_back: false}}
+events: [
+  {at: 2786, target: 2, fault: {kind: termination-refusals, lasts: 1800}},
+  {at: 3688, target: 33, fault: {kind: orphan, has_agent: true}},
+  {at: 4492, target: 38, command: {kind: pause-fleet, lasts: 4800, expires: true}},
+  ]
+---
+seed: 970000400
+level: 4
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: true, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, strict_resets: true, job_gap: 60, pools: [{min_nodes: 1, nodes: 10, max_nodes: 12, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 9, max_nodes: 11, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: true, drain_deadline: null}], rack_size: 8}
+events: [
+  {at: 0, target: 0, fault: {kind: jobs, count: 20}},
+  {at: 0, target: 1, fault: {kind: jobs, count: 18}},
+  {at: 660, target: 1, command: {kind: terminate, deadline: 3600}},
+  {at: 914, target: 13, command: {kind: scale, by: -3}},
+  {at: 1370, target: 25, command: {kind: rollout, action: upgrade, max_unavailable: 4, max_surge: null, deadline: null}},
+  {at: 4393, target: 4, fault: {kind: endless-job}},
+  {at: 4507, target: 15, fault: {kind: stray-job, lasts: 4800, listed_after: null}},
+  ]
+---
+seed: 970000449
+level: 4
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, strict_resets: true, job_gap: 60, pools: [{min_nodes: 2, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: demand, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 3, max_nodes: 4, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: true, drain_deadline: null}], site: {boot_minutes: 5, zones: [2, 3, 4], falls_back: false}}
+events: [
+  {at: 0, target: 1, fault: {kind: jobs, count: 6}},
+  {at: 1526, target: 28, fault: {kind: termination-refusals, lasts: 1800}},
+  {at: 2773, target: 7, command: {kind: observe, lasts: 2700}},
+  {at: 3497, target: 13, fault: {kind: unplaceable-jobs, count: 1, lasts: 10800, is_evident: false}},
+  {at: 3682, target: 11, fault: {kind: unplaceable-jobs, count: 1, lasts: 10800, is_evident: false}},
+  ]
+---
+seed: 970000589
+level: 4
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, strict_resets: true, job_gap: 60, pools: [{min_nodes: 2, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: burn-in, reserved: true, autoscaling: demand, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 25, zones: [0, 2, 3], falls_back: false}, rack_size: 8}
+events: [
+  {at: 0, target: 0, fault: {kind: jobs, count: 10}},
+  {at: 1129, target: 20, fault: {kind: orphan, has_agent: false}},
+  {at: 1133, target: 21, fault: {kind: orphan, has_agent: false}},
+  {at: 1137, target: 22, fault: {kind: orphan, has_agent: false}},
+  {at: 1141, target: 23, fault: {kind: orphan, has_agent: false}},
+  {at: 1145, target: 24, fault: {kind: orphan, has_agent: false}},
+  {at: 1149, target: 25, fault: {kind: orphan, has_agent: false}},
+  {at: 1153, target: 26, fault: {kind: orphan, has_agent: false}},
+  {at: 1209, target: 28, command: {kind: restore, age: 1200}},
+  {at: 2179, target: 28, fault: {kind: dark-rack, lasts: 600}},
+  ]
+---
+seed: 970000819
+level: 4
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 100, strict_resets: true, job_gap: 60, pools: [{min_nodes: 2, nodes: 4, max_nodes: 5, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 2, nodes: 4, max_nodes: 6, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: burn-in, reserved: true, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 1434, target: 23, fault: {kind: termination-refusals, lasts: 1800}},
+  {at: 1491, target: 0, fault: {kind: vanish}},
+  {at: 1495, target: 1, fault: {kind: vanish}},
+  {at: 1499, target: 2, fault: {kind: vanish}},
+  {at: 1503, target: 3, fault: {kind: vanish}},
+  {at: 1511, target: 5, fault: {kind: vanish}},
+  {at: 1782, target: 20, fault: {kind: scheduler-outage, lasts: 960}},
+  {at: 1851, target: 0, fault: {kind: vanish}},
+  ]
+---
+seed: 970001253
+level: 1
+duration: 14400
+setup: {workloads: absent, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, waiting_agents: true, strict_resets: true, job_gap: 3600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 4, nodes: 4, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 610, target: 0, fault: {kind: xid, code: 48, fixed_by: reset-gpu}},
+  {at: 3674, target: 0, command: {kind: raise-level}},
+  {at: 3674, target: 0, command: {kind: raise-level}},
+  {at: 3674, target: 0, command: {kind: raise-level}},
+  ]
+---
+seed: 970001384
+level: 1
+duration: 14400
+setup: {workloads: absent, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, strict_resets: true, job_gap: 600, pools: [{min_nodes: 3, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}, {min_nodes: 4, nodes: 4, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
+events: [
+  {at: 1023, target: 8, fault: {kind: xid, code: 48, fixed_by: reset-gpu}},
+  {at: 1828, target: 7, fault: {kind: xid, code: 119, fixed_by: reset-gpu}},
+  {at: 5609, target: 0, command: {kind: raise-level}},
+  {at: 5609, target: 0, command: {kind: raise-level}},
+  {at: 5609, target: 0, command: {kind: raise-level}},
+  ]
+---
+seed: 970001707
+level: 1
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 1, nodes: 3, max_nodes: 4, spares: 0, auto_replace: true, repairs: [reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: 5400}, {min_nodes: 4, nodes: 8, max_nodes: 10, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 640, target: 0, command: {kind: repair, action: repair-host}},
+  {at: 700, target: 0, command: {kind: set-drain-deadline, deadline: 5400}},
+  {at: 759, target: 0, command: {kind: raise-level}},
+  {at: 759, target: 0, command: {kind: raise-level}},
+  {at: 759, target: 0, command: {kind: raise-level}},
+  ]
+---
+seed: 970001882
+level: 4
+duration: 57600
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, strict_resets: true, job_gap: 600, pools: [{min_nodes: 0, nodes: 8, max_nodes: 10, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [3, 0], falls_back: false, single_zone: true}, rack_size: 4}
+events: [
+  {at: 5364, target: 38, fault: {kind: bad-launches, defect: fails-preflight, count: 1}},
+  {at: 6144, target: 32, command: {kind: cordon, lasts: 1200, work: driver-upgrade}},
+  {at: 6467, target: 9, fault: {kind: failing-check, lasts: 300, fixed_by: repair-host}},
+  {at: 6765, target: 6, fault: {kind: notice, notice: reclaim, lead: 120, withdrawn_after: null}},
+  {at: 6765, target: 6, fault: {kind: stopped-machine}},
+  {at: 6885, target: 6, command: {kind: scale, by: -1}},
   ]

@@ -1,6 +1,12 @@
-//! How simulated agents execute commands. They wait for idle GPUs by the rule of `navarch-agent`.
+//! How simulated agents execute commands. They check for idle GPUs by the rules of `navarch-agent`.
 
-use navarch_agent_protocol::idle_wait::{IdleWait, Processes};
+use std::time::Duration;
+
+use navarch_agent_protocol::{
+    STOP_REASON,
+    idle_wait::{IdleWait, Processes},
+    permit::{Check, Parameters, Permit},
+};
 use navarch_fleet::{AWAIT_IDLE, NodeCommand};
 
 use super::{Act, FLAWED_UPGRADE, Machine, World, machine::Task};
@@ -15,24 +21,27 @@ pub(crate) enum Outcome {
     Failed(&'static str),
     /// The command could not run. The message matches that of a release 0.2.0 agent.
     CouldNotRun(&'static str),
-    /// The command was not begun, because the leader has stopped its operation.
+    /// The driver has refused a reset, because a process has the GPUs open.
+    InUse,
+    /// The command was not begun, because the leader does not permit it.
     Stopped,
 }
 
 impl World {
     /// Advances an agent's command, and returns the outcome once the command has finished.
+    /// `polled` has the parameters of the latest poll.
     pub(crate) fn execute(
         &mut self,
         number: usize,
         command: &NodeCommand,
-        is_stopped: bool,
+        polled: &Parameters,
     ) -> Option<Outcome> {
         let known_before = command.issued_at.as_ms().saturating_sub(MINUTE);
         let is_listed = self.has_scheduler()
             && self.scheduler_down_until < known_before
             && self.machines[number].listed_job(known_before).is_some();
         let (now, machine) = (self.now, &mut self.machines[number]);
-        let parameter = |name: &str| command.parameters.get(name).map_or("", String::as_str);
+        let parameter = |name: &str| polled.get(name).map_or("", String::as_str);
         let remedy = Remedy::ALL.into_iter().find(|remedy| remedy.name() == parameter("name"));
         if remedy == Some(Remedy::Reboot) && parameter("boot_id") != machine.boots.to_string() {
             return Some(machine.check_gpus(now));
@@ -64,30 +73,49 @@ impl World {
                 None => Outcome::Succeeded,
             });
         }
-        if is_stopped && !is_old {
-            return Some(Outcome::Stopped);
+        if now < machine.agent_busy_until {
+            return None;
         }
-        task.has_seen_process |= matches!(processes, Processes::Listed(1..));
-        let is_drained = parameter("drained") == "true" && !task.has_seen_process;
-        // An agent of release 0.2.0 does not wait for processes that it cannot list.
-        IdleWait { is_drained: is_drained || is_old, is_overdue: task.until <= now }
-            .end(processes)?;
+        match Permit::of(polled).filter(|_| !self.setup.waiting_agents) {
+            Some(permit) if matches!(permit.check(Duration::ZERO, processes), Check::Run(_)) => {}
+            Some(_) => return Some(Outcome::Stopped),
+            None if polled.contains_key(STOP_REASON) && !is_old => return Some(Outcome::Stopped),
+            None => {
+                task.has_seen_process |= matches!(processes, Processes::Listed(1..));
+                let is_drained = parameter("drained") == "true" && !task.has_seen_process;
+                // An agent of release 0.2.0 does not wait for processes that it cannot list.
+                IdleWait { is_drained: is_drained || is_old, is_overdue: task.until <= now }
+                    .end(processes)?;
+            }
+        }
+        let is_in_use = matches!(processes, Processes::Listed(1..));
+        if remedy == Some(Remedy::ResetGpu) && is_in_use && self.setup.strict_resets {
+            return Some(Outcome::InUse);
+        }
         if parameter("name") == AWAIT_IDLE {
             return Some(Outcome::Succeeded);
         }
-        (task.until, task.is_waiting) = (now + 30 * SECOND, false);
+        self.run_program(number, remedy, command.issued_at.as_ms());
+        None
+    }
+
+    /// Starts a repair, or else a rollout's program.
+    fn run_program(&mut self, number: usize, remedy: Option<Remedy>, sent_at: u64) {
+        let now = self.now;
+        if let Some(task) = &mut self.machines[number].task {
+            (task.until, task.is_waiting) = (now + 30 * SECOND, false);
+        }
         let Some(remedy) = remedy else {
-            self.disrupt(number, Act::Run, command.issued_at.as_ms());
+            self.disrupt(number, Act::Run, sent_at);
             let machine = &mut self.machines[number];
             (machine.awaits_reboot, machine.driver_unloaded_until) = (true, NEVER);
-            return None;
+            return;
         };
-        self.disrupt(number, Act::Repair(remedy), command.issued_at.as_ms());
+        self.disrupt(number, Act::Repair(remedy), sent_at);
         match remedy {
             Remedy::ResetGpu => self.machines[number].repair(remedy),
             _ => self.machines[number].reboot(now + 3 * MINUTE, remedy),
         }
-        None
     }
 }
 

@@ -25,8 +25,7 @@ pub(crate) struct Cloud {
     pub(crate) refusal: Option<(CloudError, u64)>,
     pub(crate) restart_errors: Vec<CloudError>,
     pub(crate) defects: Vec<Defect>,
-    /// The last time at which a launch was refused or produced a defective machine.
-    pub(crate) launch_failed_at: u64,
+    pub(crate) refuses_terminations_until: u64,
 }
 
 impl World {
@@ -34,7 +33,7 @@ impl World {
     pub(crate) fn launch(&mut self, pool: usize, labels: BTreeMap<String, String>) -> usize {
         let (number, now, defect) = (self.machines.len(), self.now, self.cloud.defects.pop());
         if defect.is_some() {
-            self.cloud.launch_failed_at = now;
+            self.pools[pool].launch_failed_at = now;
         }
         let usual = self.setup.site.as_ref().map_or(2, |site| site.boot_minutes);
         let boot_minutes = if defect == Some(Defect::SlowBoot) { usual + 13 } else { usual };
@@ -69,14 +68,14 @@ impl World {
             .find(|pool| labels.get(labels::POOL) == Some(&pool_name(*pool)))
             .ok_or_else(|| ProviderError::Invalid("the launch request names no pool".to_owned()))?;
         if let Some((error, _)) = self.cloud.refusal.filter(|(_, until)| *until > self.now) {
-            self.cloud.launch_failed_at = self.now;
+            self.note_refusal(pool);
             return Err(provider_error(error));
         }
         if !self.has_room(pool, &zone, is_reserved) {
             // The invariant checks let a pool stay below its target after a failed launch, so the
             // failure is recorded only if no other location has capacity.
             if !self.has_room_anywhere(pool) {
-                self.cloud.launch_failed_at = self.now;
+                self.note_refusal(pool);
             }
             return Err(provider_error(CloudError::Capacity));
         }
@@ -84,6 +83,15 @@ impl World {
         (self.machines[number].zone, self.machines[number].is_reserved) = (zone, is_reserved);
         self.disrupt(number, Act::Launch, self.now);
         Ok(number)
+    }
+
+    /// Notes a refused launch. Its backoff applies to all pools that use the same provider.
+    fn note_refusal(&mut self, pool: usize) {
+        for (other, controls) in self.pools.iter_mut().enumerate() {
+            if self.setup.provider_of(other) == self.setup.provider_of(pool) {
+                controls.launch_failed_at = self.now;
+            }
+        }
     }
 
     /// Returns the zone that has the capacity reservations, or "" in a cloud without zones.
@@ -199,12 +207,20 @@ impl Provider for SharedWorld {
     async fn terminate(&self, id: &str, _: u64) -> Result<Termination, ProviderError> {
         let mut world = self.lock();
         let Some(number) = world.number_of(id) else { return Ok(Termination::NeverExisted) };
+        if world.now < world.cloud.refuses_terminations_until {
+            return Err(provider_error(CloudError::RateLimited));
+        }
         if world.machines[number].terminated_at.is_none() {
             let now = world.now;
             world.disrupt(number, Act::Terminate, now);
             world.machines[number].terminate(now);
         }
         Ok(Termination::Gone)
+    }
+
+    fn is_stopped(&self, id: &str) -> bool {
+        let world = self.lock();
+        world.number_of(id).is_some_and(|number| world.machines[number].is_stopped)
     }
 
     async fn restart(&self, id: &str, _: u64) -> Result<Restart, ProviderError> {

@@ -35,12 +35,15 @@ pub(crate) struct Machine {
     pub(crate) boots: u32,
     /// If the machine has crashed, the repair that it needs.
     pub(crate) crash: Option<Remedy>,
+    /// Whether the cloud lists the machine as powered off.
+    pub(crate) is_stopped: bool,
     pub(crate) partitioned_until: u64,
     pub(crate) faults: Vec<GpuFault>,
     pub(crate) notices: Vec<Notice>,
 
     pub(crate) has_old_agent: bool,
     pub(crate) agent_dead_until: u64,
+    pub(crate) agent_busy_until: u64,
     pub(crate) disk_full_until: u64,
     pub(crate) is_registered: bool,
     pub(crate) first_registered_at: Option<u64>,
@@ -86,9 +89,6 @@ pub(crate) struct Machine {
     pub(crate) attempts_not_run: u32,
     /// Whether a restore left Navarch with an outdated record of its actions on the machine.
     pub(crate) has_stale_record: bool,
-    /// Whether a restore made Navarch forget the maintenance or the rollout that has unloaded the
-    /// driver. That "counts as a hardware fault" (docs/runbook.md, "Adopt mode").
-    pub(crate) has_forgotten_work: bool,
     /// Whether the machine had an interruption notice when the feature level was raised, and its
     /// agent has been silent since. Such a notice stays in force: feature level 1 gives it no
     /// expiry, and only the agent can report its end.
@@ -267,7 +267,7 @@ impl Machine {
     pub(crate) fn reboot(&mut self, up_at: u64, remedy: Remedy) {
         self.repair(remedy);
         self.crash = self.crash.filter(|needed| *needed > remedy);
-        self.up_at = self.up_at.max(up_at);
+        (self.up_at, self.is_stopped) = (self.up_at.max(up_at), false);
         self.boots += 1;
         if std::mem::take(&mut self.awaits_reboot) {
             self.driver_unloaded_until = 0;

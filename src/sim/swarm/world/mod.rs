@@ -70,6 +70,8 @@ pub(crate) struct PoolControls {
     /// The start and the end of the time for which the operator opened the pool's breaker.
     pub(crate) breaker_open: (u64, u64),
     pub(crate) scaled_at: u64,
+    /// The last time at which a launch was refused or produced a defective machine.
+    pub(crate) launch_failed_at: u64,
     /// How many machines the owner of an external pool wants.
     pub(crate) owner_target: usize,
     /// The last time at which an external pool was in observe mode.
@@ -186,8 +188,7 @@ impl World {
         (number < self.machines.len()).then_some(number)
     }
 
-    /// Records an action of Navarch for the invariant checks. Every action except a launch ends the
-    /// machine's job.
+    /// Records an action of Navarch for the invariant checks, and ends the machine's job.
     fn disrupt(&mut self, number: usize, act: Act, sent_at: u64) {
         let machine = &mut self.machines[number];
         self.disruptions.push(Disruption { act, machine: machine.clone(), sent_at });

@@ -22,6 +22,8 @@ pub(crate) struct Custody {
     pub(crate) was_listed: bool,
     /// When the owner repairs the machine.
     pub(crate) repair_at: Option<u64>,
+    /// When the last hand-over was requested.
+    pub(crate) requested_at: u64,
     /// The key of the last hand-over.
     pub(crate) key: Option<String>,
     /// Whether the last hand-over makes the owner act a second time for one fault.
@@ -42,6 +44,13 @@ impl Machine {
     pub(crate) fn is_with_owner(&self) -> bool {
         let Custody { owner, key, repair_at, .. } = &self.custody;
         repair_at.is_some() || (*owner == Some(Owner::Karpenter) && key.is_some())
+    }
+
+    /// Removes the label of a hand-over. Its owner drops the request if the machine has booted since.
+    pub(super) fn remove_label(&mut self) {
+        if std::mem::take(&mut self.custody.is_labeled) && self.custody.requested_at < self.up_at {
+            self.custody.repair_at = None;
+        }
     }
 
     /// Returns whether the workload system has anything of Navarch's on the machine.
@@ -144,7 +153,7 @@ impl World {
         machine.custody.is_repeated = is_same || machine.is_with_owner();
         self.disrupt(number, Act::HandOver, now);
         let custody = &mut self.machines[number].custody;
-        custody.key = Some(key.to_owned());
+        (custody.key, custody.requested_at) = (Some(key.to_owned()), now);
         custody.is_labeled = custody.owner == Some(Owner::Label);
         match custody.owner {
             Some(Owner::Karpenter) => custody.removal_at = Some(now + 2 * MINUTE),

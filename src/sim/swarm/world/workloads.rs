@@ -181,7 +181,7 @@ impl Scheduler for SharedWorld {
     }
 
     async fn end_hand_over(&self, node: &str) -> Result<(), SchedulerError> {
-        self.write(node, "a label", |one| one.custody.is_labeled = false)
+        self.write(node, "a label", Machine::remove_label)
     }
 
     async fn report_health(&self, node: &str, why: Option<&str>) -> Result<(), SchedulerError> {

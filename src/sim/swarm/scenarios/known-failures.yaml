@@ -1,0 +1,176 @@
+# quarantine-needs-fault: a requested replacement quarantines the GPUs
+seed: 1
+level: 1
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 6, nodes: 6, max_nodes: 6, spares: 0, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}, {min_nodes: 1, nodes: 14, max_nodes: 14, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}]}
+events: [
+  {at: 960, target: 0, command: {kind: repair, action: replace}},
+  ]
+---
+# maintenance-protects: a cordoned machine is restarted during its maintenance
+seed: 3
+level: 1
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 11, nodes: 21, max_nodes: 22, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 5005, target: 16, command: {kind: cordon, lasts: 4800, work: firmware-update}},
+  ]
+---
+# interruptions-are-drained: a spot notice drains nothing in a paused pool
+seed: 8
+level: 1
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 25, nodes: 25, max_nodes: 26, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 3199, target: 16, fault: {kind: notice, notice: reclaim, lead: 120, withdrawn_after: null}},
+  {at: 3199, target: 16, command: {kind: pause, lasts: 300}},
+  ]
+---
+# pools-recover: one failed check keeps a node out of service
+seed: 15
+level: 1
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 5, nodes: 9, max_nodes: 11, spares: 0, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: reactive, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 5400}, {min_nodes: 6, nodes: 6, max_nodes: 7, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: true, autoscaling: reactive, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: true, drain_deadline: null}]}
+events: [
+  {at: 4625, target: 6, fault: {kind: failing-check, lasts: 20, fixed_by: reboot}},
+  ]
+---
+# disruptions-have-reasons: one error from a restart costs the machine
+seed: 21
+level: 1
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 7, nodes: 7, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 770, target: 0, fault: {kind: restart-errors, error: server-error, count: 1}},
+  {at: 1000, target: 28, fault: {kind: dead-machine, fixed_by: reboot}},
+  ]
+---
+# quarantine-needs-fault: a misspelled preflight check quarantines GPUs
+seed: 23
+level: 1
+duration: 14400
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 5, nodes: 5, max_nodes: 6, spares: 0, auto_replace: false, repairs: [reboot], preflight: misspelled, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  ]
+---
+# jobs-survive: a partition ends a job without a drain
+seed: 32
+level: 1
+duration: 14400
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 14, nodes: 27, max_nodes: 31, spares: 2, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 852, target: 21, fault: {kind: partition, lasts: 600}},
+  ]
+---
+# jobs-survive: a job is evicted long before the maintenance
+seed: 50
+level: 1
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 16, nodes: 16, max_nodes: 16, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 4, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 4497, target: 30, fault: {kind: notice, notice: maintenance, lead: 6000, withdrawn_after: null}},
+  ]
+---
+# states-are-true: below level 4, a host repair clears an XID of the next boot
+seed: 770001423
+level: 3
+duration: 14400
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: false, agent_repairs: true, old_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 1, nodes: 10, max_nodes: 12, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}]}
+events: [
+  {at: 720, target: 0, fault: {kind: notice, notice: reclaim, lead: 120, withdrawn_after: null}},
+  {at: 5239, target: 19, fault: {kind: notice, notice: maintenance, lead: 3600, withdrawn_after: null}},
+  {at: 5249, target: 19, fault: {kind: xid, code: 79, fixed_by: repair-host}},
+  {at: 5387, target: 18, command: {kind: set-spares, spares: 1}},
+  {at: 6492, target: 30, command: {kind: scale, by: -3}},
+  {at: 6892, target: 30, fault: {kind: dead-agent, lasts: null}},
+  {at: 6912, target: 30, command: {kind: uncordon}},
+  ]
+---
+# jobs-survive: below level 4, a failed preflight check does not ask the webhook
+seed: 770003021
+level: 3
+duration: 14400
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 3, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 3, nodes: 3, max_nodes: 7, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: scheduled, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 16, zones: [2, 4, 24], falls_back: true}, rack_size: 5}
+events: [
+  {at: 964, target: 1, fault: {kind: stray-job, lasts: 4800, listed_after: 0}},
+  ]
+---
+# waits-are-alerted: below level 4, each operation that takes over restarts a fault's deadline
+seed: 0
+level: 3
+duration: 46800
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 0, scripted_jobs: true, pools: [{min_nodes: 5, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], reserved: false, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 600, target: 0, fault: {kind: stray-job, listed_after: 0}},
+  {at: 900, target: 0, fault: {kind: xid, code: 79, fixed_by: reboot}},
+  {at: 3900, target: 0, fault: {kind: dead-agent, lasts: 180}},
+  {at: 6900, target: 0, fault: {kind: dead-agent, lasts: 180}},
+  {at: 9900, target: 0, fault: {kind: dead-agent, lasts: 180}},
+  {at: 12900, target: 0, fault: {kind: dead-agent, lasts: 180}},
+  {at: 15900, target: 0, fault: {kind: dead-agent, lasts: 180}},
+  {at: 18900, target: 0, fault: {kind: dead-agent, lasts: 180}},
+  {at: 21900, target: 0, fault: {kind: dead-agent, lasts: 180}},
+  {at: 24900, target: 0, fault: {kind: dead-agent, lasts: 180}},
+  {at: 27900, target: 0, fault: {kind: dead-agent, lasts: 180}},
+  {at: 30900, target: 0, fault: {kind: dead-agent, lasts: 180}},
+  {at: 33900, target: 0, fault: {kind: dead-agent, lasts: 180}},
+  {at: 36900, target: 0, fault: {kind: dead-agent, lasts: 180}},
+  {at: 39900, target: 0, fault: {kind: dead-agent, lasts: 180}},
+  {at: 42900, target: 0, fault: {kind: dead-agent, lasts: 180}},
+  {at: 45900, target: 0, fault: {kind: dead-agent, lasts: 180}},
+]
+---
+# operations-progress: a domain's breaker stands for the fleet's, and names no silent node outside that domain
+seed: 202349
+level: 4
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 4, nodes: 7, max_nodes: 11, spares: 2, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [0, 4, 27], falls_back: false}, rack_size: 4}
+events: [
+  {at: 3366, target: 39, command: {kind: repair, action: replace}},
+  {at: 3496, target: 39, command: {kind: pause-fleet, lasts: 2700, expires: false}},
+  {at: 3817, target: 3, fault: {kind: dead-machine, fixed_by: replace}},
+  {at: 5445, target: 35, fault: {kind: dead-machine, fixed_by: reboot}},
+  {at: 5815, target: 35, fault: {kind: dead-machine, fixed_by: reboot}},
+  {at: 6472, target: 9, fault: {kind: dark-rack, lasts: 4800}},
+  {at: 6892, target: 14, fault: {kind: dead-machine, fixed_by: reboot}},
+  {at: 6992, target: 9, fault: {kind: dead-machine, fixed_by: replace}},
+  {at: 7112, target: 9, command: {kind: repair, action: reboot}},
+  ]
+---
+# machines-are-used: after a restore, a node in maintenance that has been silent since keeps an extra machine
+seed: 202382
+level: 4
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 0, nodes: 4, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}, {min_nodes: 0, nodes: 5, max_nodes: 8, spares: 1, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
+events: [
+  {at: 0, target: 0, fault: {kind: jobs, count: 8}},
+  {at: 0, target: 1, fault: {kind: jobs, count: 10}},
+  {at: 1216, target: 36, fault: {kind: partition, lasts: 120}},
+  {at: 1293, target: 3, command: {kind: repeat-drain, deadline: 5400}},
+  {at: 1445, target: 8, fault: {kind: vanish}},
+  {at: 4542, target: 28, fault: {kind: bad-launches, defect: is-rejected, count: 2}},
+  {at: 4542, target: 28, fault: {kind: unplaceable-jobs, count: 2, lasts: 10800, is_evident: false}},
+  {at: 4951, target: 34, command: {kind: cordon, lasts: 4800, work: firmware-update}},
+  {at: 5026, target: 19, command: {kind: restore, age: 120}},
+  ]
+---
+# safeguards-apply: the refused termination of a machine without a node is repeated despite a pause
+seed: 970001511
+level: 4
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 50, strict_resets: true, ignores_gpu_processes: true, job_gap: 3600, pools: [{min_nodes: 15, nodes: 15, max_nodes: 17, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 678, target: 12, fault: {kind: orphan, has_agent: false}},
+  {at: 688, target: 12, fault: {kind: termination-refusals, lasts: 1800}},
+  {at: 2182, target: 13, command: {kind: pause-fleet, lasts: 2700, expires: false}},
+  ]
+---
+# disruptions-have-reasons: the refused termination of a machine without a node is repeated although its pool needs it again
+seed: 970001541
+level: 4
+duration: 57600
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 0, nodes: 8, max_nodes: 10, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 16, zones: [1, 0], falls_back: false}}
+events: [
+  {at: 934, target: 0, fault: {kind: gang, nodes: 6, lasts: 3600, returns_every: 1800}},
+  {at: 1560, target: 31, fault: {kind: termination-refusals, lasts: 1800}},
+  ]
