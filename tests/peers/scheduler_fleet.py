@@ -279,6 +279,8 @@ class Machines:
         self.booting = True
         # Returns more flags for the agent of a machine.
         self.agent_flags: Callable[[str], list[str]] = lambda _: []
+        # The binaries that the agents run, in turn.
+        self.builds = [PROGRAM]
         (self.folder / "runs").mkdir(exist_ok=True)
         self.diagnostic = self.folder / "diagnostic"
         self.diagnostic.write_text(DIAGNOSTIC)
@@ -310,7 +312,8 @@ class Machines:
 
     def start_agent(self, machine: str) -> None:
         home = self.folder / machine
-        command = [PROGRAM, "agent", "--server", self.group.servers, "--node-id", machine, "--fake-gpus", "8"]
+        build = self.builds[len(self.agents) % len(self.builds)]
+        command = [build, "agent", "--server", self.group.servers, "--node-id", machine, "--fake-gpus", "8"]
         command += ["--kmsg", f"{home}.kmsg", "--state-dir", str(home), "--proc-dir", f"{home}.proc", *self.agent_flags(machine)]
         command += [f"--diagnostic={name}={self.diagnostic} {self.folder}/runs/{machine}.{name}" for name in DIAGNOSTICS]
         if self.metadata:

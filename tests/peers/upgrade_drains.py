@@ -1,6 +1,8 @@
 """Tests that drains keep waiting for their jobs during a rolling upgrade, a rollback and the rise of the feature level.
 
-    NAVARCH=target/debug/navarch target/peers/bin/python tests/peers/upgrade_drains.py "$(tests/released/build.sh 0.3.0)"
+The agents are of both builds. The arguments are the release's binary and its feature level.
+
+    NAVARCH=target/debug/navarch target/peers/bin/python tests/peers/upgrade_drains.py "$(tests/released/build.sh 0.4.1)" 3
 """
 
 from __future__ import annotations
@@ -13,18 +15,19 @@ from scheduler_fleet import REPLICAS, Testbed, testbed
 from scheduler_story import Story
 
 
-def play(bed: Testbed, release: str) -> None:
+def play(bed: Testbed, release: str, first_level: int) -> None:
     kubernetes = scheduler_kubernetes.Kubernetes(bed.programs)
     pool = bed.start_scheduler(kubernetes)
     del pool["autoscaling"], pool["workload"]["fatal_deadline"]
     group = bed.start_group(build=release)
     # Each step of a story checks that no job has been ended.
     story = Story(bed.name, group, kubernetes, 3, 3)
+    story.machines.builds = [release, PROGRAM]
 
     def level() -> int:
         return int(group.query("replica", "level")["level"])
 
-    story.wait("the release's feature level", lambda: level() == 2)
+    story.wait("the release's feature level", lambda: level() == first_level)
     group.run("replica", "level", "--hold")
     group.apply(pool | {"min_nodes": 2, "health": {"repair": ["replace"], "replace_at_once_percent": 100}})
     group.scale(3, "1h")
@@ -54,8 +57,8 @@ def play(bed: Testbed, release: str) -> None:
         check(when)
     group.run("replica", "level", "--release")
     group.run("replica", "level", "--raise")
-    assert level() == 3
-    check("at level 3")
+    assert level() == first_level + 1
+    check(f"at level {first_level + 1}")
 
     for job in story.jobs:
         story.finish(job)
@@ -68,4 +71,4 @@ if __name__ == "__main__":
         print(f"SKIPPED: {reason}")
     else:
         with testbed("upgrade") as testing:
-            play(testing, sys.argv[1])
+            play(testing, sys.argv[1], int(sys.argv[2]))
