@@ -12,6 +12,7 @@ use super::{
     repair_action::RepairAction,
 };
 use crate::{
+    compat::feature::Feature,
     health::condition::Condition,
     node::{liveness::Liveness, model::Node, scheduling_state::SchedulingState},
     pool::mode::{Mode, Restriction},
@@ -228,7 +229,8 @@ impl FleetState {
         let work = node.scheduler.as_ref().map_or("", |status| &status.waits_for);
         let may_wait = !node.is_lost() && !self.is_past_deadline(node, self.log_time());
         if may_wait && !work.is_empty() && node.administrative.unfinished_drain().is_some() {
-            return self.drain_activity(node, operation, work);
+            let (text, of_jobs) = self.drain_activity(node, operation, work);
+            return (text, of_jobs.or(expires));
         }
         let action = match step {
             Step::Reboot if node.is_lost() => "the machine to return from its reboot",
@@ -238,7 +240,9 @@ impl FleetState {
         };
         // An agent that reports no processes waits for them itself.
         if may_wait && step != Step::Run && !node.reports_gpu_processes() {
+            // Level 2 shows the step's timeout, as release 0.3.0 does.
             let of_jobs = self.operation_deadline(node, operation, self.log_time());
+            let of_jobs = of_jobs.filter(|_| self.supports(Feature::Occupancy));
             let text = format!("waiting for {action}, once the GPUs are idle");
             return (text, of_jobs.into_iter().chain(expires).min());
         }
