@@ -97,8 +97,12 @@ server:
   address: "127.0.0.1:0"
   require_token: true
   metrics: token
-  backup: {every: 1s, directory: backups}
+  backup: {every: 1s, directory: BACKUPS}
 "#;
+/// An empty fleet is not backed up.
+const POOL: &str = "providers: {cloud: {type: fake}}
+pools: {training: {provider: cloud, instance_type: h100-8x, max_nodes: 1}}
+";
 
 /// Returns the HTTP statuses of a call and of `/metrics` without a token, after the first backup.
 async fn statuses_without_token(mut options: Options, directory: &Path) -> [u16; 2] {
@@ -132,7 +136,8 @@ async fn required_tokens_and_backups_apply_however_the_options_are_built() {
     let builders: [fn(&Path) -> Options; 4] = [
         // This is the pattern of `examples/embedded`.
         |file| {
-            let mut options = Options::new(config::parse(SECURED, file.to_str().unwrap()).unwrap());
+            let text = fs::read_to_string(file).unwrap();
+            let mut options = Options::new(config::parse(&text, file.to_str().unwrap()).unwrap());
             options.plugins = Plugins::default();
             options
         },
@@ -145,15 +150,16 @@ async fn required_tokens_and_backups_apply_however_the_options_are_built() {
         },
         |file| {
             let mut options = Options::load(file).unwrap();
-            options.config.fleet = config::parse_fleet("pools: {}", "").unwrap();
+            options.config.fleet = config::parse_fleet(POOL, "").unwrap();
             options
         },
     ];
     for (row, build) in builders.into_iter().enumerate() {
         let directory = tempfile::tempdir().unwrap();
         let file = directory.path().join("replica.yaml");
-        fs::write(&file, SECURED).unwrap();
-        fs::create_dir(directory.path().join("backups")).unwrap();
+        let backups = directory.path().join("backups");
+        fs::write(&file, SECURED.replace("BACKUPS", backups.to_str().unwrap()) + POOL).unwrap();
+        fs::create_dir(backups).unwrap();
         let statuses = statuses_without_token(build(&file), directory.path()).await;
         assert_eq!(statuses, [401, 401], "row {row}");
     }

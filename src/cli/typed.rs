@@ -35,7 +35,7 @@ fn forgiving_argument(argument: Arg) -> Arg {
             false => argument.ignore_case(true),
         };
     }
-    // clap offers no other way to tell its parser for strings from a function that returns one.
+    // clap offers no other way to distinguish its parser for strings from a function that returns one.
     if VERBATIM.contains(&id) || format!("{parser:?}") != format!("{:?}", ValueParser::string()) {
         return argument;
     }

@@ -182,16 +182,16 @@ async fn filter_that_matches_no_known_name_warns_in_every_output_format() {
         ("list --zone 9", "no node is in the zone `9`"),
         ("list -l Rack=7", "no node has the label `Rack`; did you mean `rack`?"),
         ("list -l rack=9", "no node's label `rack` is `9`"),
-        ("operation list --node n77", "host name or address `n77`; did you mean `n7`?"),
         ("incident list --gpu GPU-1", "serial number `GPU-1`"),
         ("incident list --fault XID79", "no incident has the fault `xid-79`"),
         ("events --subject node/n77", "no retained event is about `node/n77`"),
-        ("audit --by nobody", "no retained event has the actor `nobody`"),
+        ("audit --by grace", "no retained event has the actor `grace`"),
     ] {
         for format in ["table", "json", "csv"] {
             expect(&group, &format!("{line} -o {format}"), '0', warning).await;
         }
     }
+    expect(&group, "operation list --node n77", '3', "did you mean `n7`?").await;
     for line in [
         "list --zone 7 --provider =1+1 -l rack=8",
         "incident list --node n7",
