@@ -129,11 +129,16 @@ fn changed_text(rollout: &api::RolloutInfo) -> String {
     match (state.as_str(), in_progress) {
         ("paused", 1..) => {
             text += &format!(
-                "; {in_progress} in progress: actions that have started will finish, and draining \
-                 nodes stay out of service"
+                "; {in_progress} in progress: actions that an agent or a provider has begun will finish, and \
+                 draining nodes stay out of service"
             );
         }
-        ("canceled", 1..) => text += &format!("; {in_progress} already in progress will finish"),
+        ("canceled", 1..) => {
+            text += &format!(
+                "; {in_progress} in progress: only actions that an agent or a provider has begun will \
+                 finish"
+            );
+        }
         ("running", _) => text += &format!("; {}", one_line(&rollout.message)),
         _ => {}
     }

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use navarch_fleet::{FleetState, LogTime, Node, NodeState, Problem, ProblemKind};
+use navarch_fleet::{FleetState, LogTime, Node, NodeState, Problem, ProblemKind, Step};
 use navarch_health::HealthEvaluator;
 use navarch_proto::api::ControllerReport;
 use navarch_provider::CallCounts;
@@ -33,6 +33,9 @@ pub(crate) fn last_known(fleet: &FleetState, kind: ProblemKind) -> impl Iterator
         .filter_map(|key| fleet.last_known_problem(key))
         .filter(move |one| one.kind == kind)
 }
+
+/// How long a reboot may explain a silence: 30 minutes.
+const REBOOT_MS: u64 = 1_800_000;
 
 /// Detects overload, silent nodes and duplicate node IDs.
 pub(crate) struct Agents(pub(crate) Arc<Liveness>);
@@ -69,10 +72,17 @@ impl ProblemSource for Agents {
 
 impl Agents {
     fn silent(&self, fleet: &FleetState, node: &Node, now: LogTime) -> Option<Problem> {
-        let is_unexplained = self.0.node_state(fleet, node, now) == NodeState::Silent
-            && node.operation().is_none()
-            && !fleet.is_silence_expected(node, now)
-            && !fleet.is_outage_expected(node, now);
+        let is_explained = || match node.operation() {
+            // An open breaker can keep a machine that has died from being declared lost.
+            Some(one) if one.command.is_some() && one.step().is_some_and(Step::needs_idle_gpus) => {
+                let seen_ms = self.0.last_seen_ms(fleet, node.number);
+                now.as_ms() < seen_ms.max(self.0.session_opened_ms()).saturating_add(REBOOT_MS)
+            }
+            Some(_) => true,
+            None => fleet.is_silence_expected(node, now) || fleet.is_outage_expected(node, now),
+        };
+        let is_unexplained =
+            self.0.node_state(fleet, node, now) == NodeState::Silent && !is_explained();
         is_unexplained.then(|| {
             let text = format!(
                 "node {} sends no heartbeats, and has not been declared lost; check the machine \

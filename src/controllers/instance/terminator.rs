@@ -249,16 +249,23 @@ fn terminate_failed(fleet: &FleetState) -> Vec<Kind> {
 fn objection(fleet: &FleetState, instance: &Instance, now: LogTime) -> Option<String> {
     let node =
         fleet.node_being_terminated(instance).filter(|_| fleet.supports(Feature::Effects))?;
-    if node.delays_termination() {
-        return Some("work has started on the node".to_owned());
-    }
-    let is_surplus = node.operation().is_some_and(|one| one.cause == Cause::ScaleDown);
-    let pool = fleet.pool(instance.pool.as_str()).filter(|_| is_surplus);
-    if pool.is_some_and(|one| fleet.pool_counts(one.name.as_str()).size() < fleet.wanted_size(one))
-    {
-        return Some("the pool needs the machine again".to_owned());
-    }
-    fleet.objection_to_termination(node, now)
+    let is_needed = || {
+        let pool = fleet.pool(instance.pool.as_str());
+        pool.is_some_and(|one| fleet.pool_counts(one.name.as_str()).size() < fleet.wanted_size(one))
+    };
+    let change = match node.operation()?.cause {
+        // An orphan stays `terminating`, and the check of its work comes before each request.
+        Cause::Orphan => return fleet.objection_to_termination(node, now),
+        _ if node.delays_termination() => "work has started on the node",
+        Cause::ScaleDown if is_needed() => "the pool needs the machine again",
+        // A free node's replacement continues, so that a flapping check cannot start it over and over.
+        Cause::Fault if node.faults().next().is_none() && !node.terminates_if_free() => {
+            "the node's fault has cleared"
+        }
+        Cause::Unreachable if !node.is_lost() => "the node sends heartbeats again",
+        _ => return fleet.objection_to_termination(node, now),
+    };
+    Some(change.to_owned())
 }
 
 fn pause_after(error: &ProviderError) -> Duration {

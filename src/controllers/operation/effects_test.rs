@@ -11,7 +11,10 @@ use navarch_proto::{
 use navarch_provider::{MachineState, ProviderError, Restart};
 use rstest::rstest;
 
-use super::{permits_test::with_witness, power::Power};
+use super::{
+    permits_test::{fail, with_witness},
+    power::Power,
+};
 use crate::{
     instance::terminator::Terminator,
     testing::{
@@ -28,6 +31,31 @@ fn request(fleet: &Fixture, action: &str) {
         action,
         ..Default::default()
     }));
+}
+
+fn refuse_terminations(fleet: &mut Fixture) {
+    let terminator = Terminator::new(Arc::clone(&fleet.world.providers), fleet.schedulers.clone());
+    fleet.controllers.push(Box::new(terminator));
+    let retry_after = Duration::from_secs(1);
+    let refusal = |_| Err(ProviderError::RateLimited { message: String::new(), retry_after });
+    fleet.world.cloud().script_terminations(std::array::from_fn::<_, 30, _>(refusal));
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn refused_termination_ends_no_job_for_a_fault_that_has_cleared() {
+    let mut fleet = with_witness(4, |pool| pool.repair = vec!["replace".to_owned()]).await;
+    refuse_terminations(&mut fleet);
+    fail(&mut fleet, true).await;
+    fleet.boot_requested().await;
+    fleet.run(HOUR).await;
+    fleet.report_processes(NODE, true).await;
+    assert_eq!(fleet.instance_state(NODE), InstanceState::Terminating);
+    fleet.report(NODE, vec![]).await;
+    fleet.run(30).await;
+    assert_eq!(
+        (fleet.instance_state(NODE), fleet.status(NODE)),
+        (InstanceState::Running, NodeStatus::Active)
+    );
 }
 
 #[tokio::test(flavor = "current_thread")]
@@ -54,15 +82,7 @@ async fn refused_termination_is_withdrawn_and_not_repeated(
     #[case] expected: &str,
 ) {
     let mut fleet = with_witness(4, |_| {}).await;
-    let terminator = Terminator::new(Arc::clone(&fleet.world.providers), fleet.schedulers.clone());
-    fleet.controllers.push(Box::new(terminator));
-    let refusal = || {
-        Err(ProviderError::RateLimited {
-            message: String::new(),
-            retry_after: Duration::from_secs(1),
-        })
-    };
-    fleet.world.cloud().script_terminations([refusal(), refusal()]);
+    refuse_terminations(&mut fleet);
     fleet.event(NODE, xid(79, "replace", "")).await;
     fleet.run(600).await;
     fleet.boot_requested().await;

@@ -2,7 +2,10 @@
 
 use navarch_fleet::{CommandPermit, GPU_PROCESSES_LABEL, LogTime};
 use navarch_proto::{
-    api::{HealthStatus::Unhealthy, NodeStatus},
+    api::{
+        HealthStatus::{Unhealthy, Unknown},
+        NodeStatus,
+    },
     fleet::{Observation, PoolSpec, Workload},
 };
 use rstest::rstest;
@@ -23,7 +26,7 @@ fn fault() -> Observation {
 }
 
 /// Reports the fault, and then whether there is a job, until the leader has reacted.
-async fn fail(fleet: &mut Fixture, is_busy: bool) {
+pub(super) async fn fail(fleet: &mut Fixture, is_busy: bool) {
     for _ in 0..2 {
         fleet.report(NODE, vec![fault()]).await;
     }
@@ -100,4 +103,17 @@ async fn reset_that_the_driver_refuses_at_the_deadline_gives_way_to_a_reboot_and
     fleet.register_with(&[("pool", "a"), (GPU_PROCESSES_LABEL, "true")], NODE, "boot-2");
     fleet.answer(NODE, "reboot", "").await;
     assert_eq!(fleet.world.fleet().job_records().count(), 1);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn refused_reset_gives_way_to_a_reboot_although_its_check_was_inconclusive_meanwhile() {
+    let mut fleet = with_witness(4, |_| {}).await;
+    fail(&mut fleet, true).await;
+    fleet.run(HOUR).await;
+    fleet.report_processes(NODE, true).await;
+    fleet.answer(NODE, "reset-gpu", "not run: In use by another client").await;
+    fleet.report(NODE, vec![check(Unknown)]).await;
+    fleet.run(10).await;
+    fail(&mut fleet, true).await;
+    assert_eq!(fleet.progress(NODE), "fault reboot running");
 }

@@ -34,11 +34,16 @@ pub enum CommandPermit {
 }
 
 impl FleetState {
-    /// Returns the permit for a command, or `None` if the command is no operation's, or ends no work.
+    /// Returns the permit for a command, or `None` if the command is an operator's, or ends no work.
     #[doc(hidden)]
     pub fn command_permit(&self, command: &NodeCommand, now: LogTime) -> Option<CommandPermit> {
         let node = self.node(command.node_id.as_str())?;
-        let operation = node.operation().filter(|one| one.command.as_ref() == Some(&command.id))?;
+        let operation = node.operation().filter(|one| one.command.as_ref() == Some(&command.id));
+        let Some(operation) = operation else {
+            // Below feature level 4, the command of a node that was lost stays queued.
+            let is_left = self.has_operations() && is_repair_of_navarch(command);
+            return is_left.then(|| CommandPermit::Refused("its operation has ended".to_owned()));
+        };
         let step = operation.step().filter(|step| step.ends_work())?;
         if let Some(reason) = self.stop_reason(node, now) {
             return Some(CommandPermit::Refused(reason));
@@ -74,6 +79,12 @@ impl FleetState {
             false => command.wait_ends_at() == Some(command.issued_at),
         }
     }
+}
+
+fn is_repair_of_navarch(command: &NodeCommand) -> bool {
+    command.actor.starts_with("controller:")
+        && command.parameters.contains_key("boot_id")
+        && command.wait_ends_at().is_some()
 }
 
 /// Returns whether an earlier poll may have permitted the command to end work.

@@ -267,7 +267,10 @@ impl FleetState {
         if operation.has_done(Step::Drain) {
             let is_free =
                 node.administrative.unfinished_drain().is_none() && operation.attempts == 0;
-            return is_free || operation.has_tried_repair();
+            // The agent discards its results when it attempts a repair, even one that cannot run.
+            let awaits_result =
+                operation.attempts > 0 && node.conditions().iter().any(|one| one.is_unknown);
+            return is_free || awaits_result || operation.has_tried_repair();
         }
         let old = self.instance_of(node).filter(|one| one.is_being_replaced());
         let new = old.and_then(|old| self.instance(old.replaced_by.as_ref()?.as_str()));

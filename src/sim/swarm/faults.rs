@@ -148,7 +148,8 @@ impl Machine {
             }
             // A health check that is already failing cannot report a further fault.
             Fault::FailingCheck { lasts, fixed_by } if !self.fails_check(now) => {
-                self.faults.push(gpu_fault(None, fixed_by, end(now, lasts)));
+                let fault = gpu_fault(None, fixed_by, end(now, lasts));
+                self.faults.push(GpuFault { is_overridden: self.is_failure_overridden, ..fault });
             }
             Fault::Notice { notice, lead, withdrawn_after } => {
                 let at = after(now, lead);

@@ -115,9 +115,9 @@ async fn unreadable_gpu_metrics_are_unknown_and_gpu_reset_waits_until_processes_
 }
 
 #[tokio::test]
-async fn pausing_the_pool_stops_a_gpu_reset_that_is_waiting_on_the_agent() {
+async fn pausing_the_pool_stops_a_gpu_reset_that_waits_for_unknown_processes() {
     let turn = Turn::take().await;
-    // Otherwise, the drain would wait for the processes, and the agent would get no command.
+    // Otherwise, the drain would wait for the processes, and not the reset.
     let keys = ", workload: {ignore_gpu_processes: true}";
     let (group, client, program, id) = super::one_machine_with(&turn, &[], keys).await;
     let folder = prepare(&group, "hidden 0\n");
@@ -127,7 +127,7 @@ async fn pausing_the_pool_stops_a_gpu_reset_that_is_waiting_on_the_agent() {
     until_healthy(&turn, &client, &id, 3).await;
     fs::write(&gpus, "hidden 0\nxid 2 95\n").unwrap();
     let explain = format!("explain node {id}");
-    until_printed(&turn, &group, &explain, &["reset-gpu waits"]).await;
+    until_printed(&turn, &group, &explain, &["reset-gpu: waiting for any work"]).await;
 
     until_printed(&turn, &group, "pool pause lab", &["paused"]).await;
     until_printed(&turn, &group, &explain, &["reset-gpu: pool lab is paused"]).await;

@@ -133,7 +133,7 @@ impl State {
         LogTime::from_ms(self.now)
     }
 
-    /// Returns whether the fault is gone, or an operator has stopped its repair or hears of it.
+    /// Returns whether the fault is gone, or its repair is stopped or listed as a problem.
     pub(super) fn is_settled(&self) -> bool {
         let node = self.node();
         !self.is_faulty

@@ -1,9 +1,10 @@
 use std::sync::Arc;
 
-use navarch_proto::fleet::{Accepted, RecordOrphan};
+use navarch_proto::fleet::{Accepted, RecordOrphan, Witness};
 
-use super::{instances, matching};
+use super::{instances, matching, withdraw_termination};
 use crate::{
+    compat::feature::Feature,
     event::{Context, Event, EventKind, Subject},
     ids::{InstanceId, PoolName, ProviderRef},
     instance::{model::Instance, state::InstanceState},
@@ -11,6 +12,7 @@ use crate::{
     node::model::Node,
     outcome::Refusal,
     proposal::shared,
+    scheduler::apply::jobs,
     state::FleetState,
     text::stored,
     wording::wording,
@@ -68,6 +70,11 @@ pub(crate) fn apply(
     });
     if let Some((node, instance)) = node.zip(state.instances.get(id.as_str()).cloned()) {
         matching::link(state, context, &node, &instance);
+        if state.supports(Feature::Effects) {
+            // Work that starts before the provider accepts the request delays it.
+            jobs::note_termination(state, &node, Witness::Idle);
+            withdraw_termination::note_requester(state, &node, true);
+        }
     }
     Ok(shared::accepted_instance(state, id.as_str()))
 }

@@ -47,6 +47,7 @@ pub(crate) fn apply(
         && is_news
     {
         jobs::note_termination(state, &node, proposal.witness());
+        super::withdraw_termination::note_requester(state, &node, false);
         jobs::put_at_stake(state, context, &node, &proposal.jobs, &proposal.reason);
     }
     Ok(shared::accepted_instance(state, instance.id.as_str()))

@@ -1,12 +1,16 @@
 use navarch_proto::fleet::{Accepted, FailureKind, WithdrawTermination};
 
 use crate::{
+    compat::feature::Feature,
     event::{Context, Event, EventKind, Subject},
     instance::{model::Instance, state::InstanceState},
     limits::MAX_REASON_BYTES,
     node::model::Node,
     operation::{
-        apply::{lifecycle::edit, results},
+        apply::{
+            lifecycle::{edit, edit_operation},
+            results,
+        },
         model::Step,
     },
     outcome::Refusal,
@@ -22,8 +26,22 @@ impl FleetState {
         self.node_of_instance(instance.id.as_str()).filter(|node| {
             instance.state == InstanceState::Terminating
                 && !node.is_gone()
-                && node.operation().is_some_and(|one| one.step() == Some(Step::Terminate))
+                && node
+                    .operation()
+                    .is_some_and(|one| one.step() == Some(Step::Terminate) && one.is_confirmed)
         })
+    }
+}
+
+/// Notes whether the node's operation has requested the termination, and not an operator. Only such a
+/// request can be withdrawn.
+pub(crate) fn note_requester(state: &mut FleetState, node: &Node, is_operation: bool) {
+    if state.supports(Feature::Effects) {
+        edit_operation(state, node.id.as_str(), |one| {
+            if one.step() == Some(Step::Terminate) {
+                one.is_confirmed = is_operation;
+            }
+        });
     }
 }
 
@@ -56,6 +74,7 @@ pub(crate) fn apply(
         state.given_up_gpus.remove(&uuid);
     }
     edit(state, node.id.as_str(), |lifecycle| lifecycle.terminates_if_free = false);
+    note_requester(state, &node, false);
     results::postpone(state, context, &node, &reason, 0);
     Ok(shared::accepted_instance(state, id))
 }

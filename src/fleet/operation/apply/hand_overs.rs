@@ -17,6 +17,7 @@ use crate::{
         hand_over::ReplaceMethod,
         model::{Cause, OperationState, Step, StepResult},
         need::Need,
+        repair_action::RepairAction,
     },
     outcome::Refusal,
     scheduler::apply::jobs,
@@ -104,14 +105,19 @@ pub(super) fn follow_step(
         }
         _ => return,
     };
-    // An agent can report a fault in the same millisecond in which it registers.
-    let margin_ms = u64::from(!state.supports(Feature::Effects));
+    let has_effects = state.supports(Feature::Effects);
+    // A boot during maintenance need not be the repair that a provider or a controller was asked for.
+    let is_in_doubt =
+        has_effects && operation.is_bound_to_owner() && node.maintenance_since().is_some();
     edit(state, id, |lifecycle| {
         if next == Step::Verify {
-            let new_from = lifecycle.rebooted_at.unwrap_or_default().plus_ms(margin_ms);
-            lifecycle
-                .conditions
-                .retain(|one| one.source != ConditionSource::Event || one.last_seen >= new_from);
+            // An agent can report a fault in the same millisecond in which it registers.
+            let new_from = lifecycle.rebooted_at.unwrap_or_default().plus_ms((!has_effects).into());
+            lifecycle.conditions.retain(|one| {
+                one.source != ConditionSource::Event
+                    || one.last_seen >= new_from
+                    || (is_in_doubt && one.least_repair() > RepairAction::Reboot)
+            });
         }
         let Some(operation) = &mut lifecycle.operation else { return };
         operation.plan = vec![next];

@@ -12,12 +12,13 @@ use super::{
 };
 use crate::{
     check::apply::sweeps,
+    compat::feature::Feature,
     event::{Context, EventKind},
     limits::{MAX_REASON_BYTES, MAX_REFRESHED},
     node::model::Node,
     operation::{
         clocks::Clocks,
-        hold::OperatorHold,
+        hold::{DrainRequest, OperatorHold},
         model::{Cause, Operation, OperationId, OperationState, Step},
         need::Need,
         repair_action::RepairAction,
@@ -179,6 +180,9 @@ pub(crate) fn cancel(
 pub(crate) fn cancel_restored(state: &mut FleetState, context: &mut Context<'_>) {
     let reason = "the fleet was restored from a snapshot";
     sweeps::cancel_restored(state, context, reason);
+    if state.supports(Feature::LeaderPlans) {
+        restart_clocks(state);
+    }
     let nodes = state.operations().filter_map(|(node, operation)| {
         let is_handed_over =
             operation.hand_over.is_some() && operation.step() != Some(Step::HandOver);
@@ -187,9 +191,18 @@ pub(crate) fn cancel_restored(state: &mut FleetState, context: &mut Context<'_>)
     for node in nodes.cloned().collect::<Vec<_>>() {
         let reason = reason.to_owned();
         operations::finish(state, context, node.id.as_str(), OperationState::Canceled, &reason);
-        // The time since the snapshot was no time that today's jobs have had.
-        edit(state, node.id.as_str(), |lifecycle| lifecycle.clocks = Clocks::NONE);
         settle_from(state, context, &node, Note { kind: None, reason });
+    }
+}
+
+/// Restarts the clocks of a restored snapshot, because today's jobs have not had that time.
+fn restart_clocks(state: &mut FleetState) {
+    for id in state.tracked_nodes().map(|node| node.id.clone()).collect::<Vec<_>>() {
+        edit(state, id.as_str(), |lifecycle| {
+            lifecycle.clocks = Clocks::NONE;
+            let drain = lifecycle.operation.as_mut().and_then(|one| one.drain.as_mut());
+            drain.into_iter().for_each(|one| *one = DrainRequest::until(None));
+        });
     }
 }
 

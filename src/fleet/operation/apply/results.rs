@@ -20,6 +20,7 @@ use crate::{
     incident::apply::repairs,
     limits::{MAX_FINISHED_STEPS, MAX_REASON_BYTES},
     node::{
+        apply::commands,
         command::{CommandState, NodeCommand},
         model::Node,
     },
@@ -168,6 +169,13 @@ pub(crate) fn conclude(
     let finished = event(EventKind::OperationStepFinished, operation, message);
     context.emit(finished.change("step", "", step).change("result", "", result));
     repairs::record(state, node, result, &BTreeSet::new());
+    // An agent that returns must not find the command of a step that has ended without it.
+    if let Some(command) = &operation.command
+        && step.needs_idle_gpus()
+        && state.supports(Feature::Effects)
+    {
+        commands::cancel(state, context, command.as_str(), &format!("canceled: {message}"));
+    }
     // A lost node whose agent reported this failure is alive, so it gets time to send a heartbeat.
     let is_just_back =
         node.is_lost() && result == StepResult::Failed && context.actor.starts_with("agent");
@@ -237,7 +245,7 @@ fn await_scheduler(state: &mut FleetState, context: &Context<'_>, node: &Node, c
     });
 }
 
-/// Returns when the machine came back from the operation's host repair. The agent never hears of that
+/// Returns when the machine came back from the operation's host repair. The agent does not know of that
 /// repair, so it reports the faults of the new boot before the result, and only once.
 fn new_boot(state: &FleetState, node: &Node, operation: &Operation) -> Option<LogTime> {
     let applies = state.supports(Feature::Effects) && operation.step() == Some(Step::RepairHost);

@@ -218,6 +218,7 @@ fn start(
             })?;
             terminate(state, context, node, &instance, permit);
             jobs::note_termination(state, node, proposal.witness());
+            crate::instance::apply::withdraw_termination::note_requester(state, node, true);
         }
         Step::HandOver => hand_overs::start(proposal, state, node, permit)?,
         Step::LaunchReplacement

@@ -394,6 +394,7 @@ impl Machine {
     /// Records that Navarch need no longer act on the faults and interruption notices reported so
     /// far.
     fn override_findings(&mut self) {
+        self.is_failure_overridden = self.reported_failure;
         self.override_findings_from(0);
     }
 

@@ -120,23 +120,6 @@ events: [
   {at: 45900, target: 0, fault: {kind: dead-agent, lasts: 180}},
 ]
 ---
-# operations-progress: a domain's breaker stands for the fleet's, and names no silent node outside that domain
-seed: 202349
-level: 4
-duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 4, nodes: 7, max_nodes: 11, spares: 2, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [0, 4, 27], falls_back: false}, rack_size: 4}
-events: [
-  {at: 3366, target: 39, command: {kind: repair, action: replace}},
-  {at: 3496, target: 39, command: {kind: pause-fleet, lasts: 2700, expires: false}},
-  {at: 3817, target: 3, fault: {kind: dead-machine, fixed_by: replace}},
-  {at: 5445, target: 35, fault: {kind: dead-machine, fixed_by: reboot}},
-  {at: 5815, target: 35, fault: {kind: dead-machine, fixed_by: reboot}},
-  {at: 6472, target: 9, fault: {kind: dark-rack, lasts: 4800}},
-  {at: 6892, target: 14, fault: {kind: dead-machine, fixed_by: reboot}},
-  {at: 6992, target: 9, fault: {kind: dead-machine, fixed_by: replace}},
-  {at: 7112, target: 9, command: {kind: repair, action: reboot}},
-  ]
----
 # machines-are-used: after a restore, a node in maintenance that has been silent since keeps an extra machine
 seed: 202382
 level: 4
@@ -173,4 +156,131 @@ setup: {workloads: scheduler, observe: false, two_providers: false, default_time
 events: [
   {at: 934, target: 0, fault: {kind: gang, nodes: 6, lasts: 3600, returns_every: 1800}},
   {at: 1560, target: 31, fault: {kind: termination-refusals, lasts: 1800}},
+  ]
+---
+# waits-are-alerted: a lost orphan with a dead job raises no alert while it waits for a breaker that an operator has opened
+seed: 970002122
+level: 1
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, strict_resets: true, job_gap: 60, pools: [{min_nodes: 1, nodes: 6, max_nodes: 8, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], rack_size: 5}
+events: [
+  {at: 1953, target: 11, fault: {kind: orphan, has_agent: true}},
+  {at: 1974, target: 0, command: {kind: raise-level}},
+  {at: 1974, target: 0, command: {kind: raise-level}},
+  {at: 1974, target: 0, command: {kind: raise-level}},
+  {at: 2146, target: 32, fault: {kind: dark-rack, lasts: 4800}},
+  {at: 3309, target: 7, command: {kind: open-breaker, lasts: 2700}},
+  {at: 4220, target: 14, fault: {kind: dead-machine, fixed_by: reboot}},
+  ]
+---
+# pools-recover: launches wait for a lost trial machine, whose repair waits for the disruption budget
+seed: 970002696
+level: 4
+duration: 57600
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 100, strict_resets: true, ignores_gpu_processes: true, job_gap: 60, pools: [{min_nodes: 0, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 3, max_nodes: 4, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [1, 0], falls_back: false, single_zone: true}}
+events: [
+  {at: 0, target: 0, fault: {kind: jobs, count: 8}},
+  {at: 740, target: 0, fault: {kind: launch-refusals, error: rate-limited, lasts: 2400}},
+  {at: 970, target: 0, command: {kind: terminate, deadline: 300}},
+  {at: 2958, target: 27, fault: {kind: bad-launches, defect: never-joins, count: 3}},
+  {at: 4627, target: 30, fault: {kind: stopped-machine}},
+  ]
+---
+# disruptions-have-reasons: a refused termination is repeated because unconfirmed launches count toward the target
+seed: 970002806
+level: 4
+duration: 57600
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 0, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 16, zones: [2, 0], falls_back: false}, rack_size: 4}
+events: [
+  {at: 719, target: 16, command: {kind: restore, age: 900}},
+  {at: 719, target: 16, fault: {kind: termination-refusals, lasts: 1800}},
+  {at: 1079, target: 16, fault: {kind: launch-refusals, error: rate-limited, lasts: 2400}},
+  {at: 1525, target: 36, fault: {kind: orphan, has_agent: true}},
+  {at: 1879, target: 1, fault: {kind: gang, nodes: 2, lasts: 3600, returns_every: 1560}},
+  {at: 2299, target: 0, fault: {kind: gang, nodes: 3, lasts: 3600, returns_every: null}},
+  ]
+---
+# pools-recover: jobs stop counting after they have waited beside nodes whose preflight check could not run
+seed: 970003032
+level: 4
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, waiting_agents: true, strict_resets: true, job_gap: 600, pools: [{min_nodes: 0, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}, {min_nodes: 0, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: misspelled, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 0, target: 1, fault: {kind: jobs, count: 10}},
+  {at: 966, target: 0, command: {kind: cancel-operation, lasts: 4800}},
+  {at: 1085, target: 0, fault: {kind: stray-job, lasts: 4800, listed_after: null}},
+  {at: 1320, target: 0, command: {kind: retry-operation}},
+  {at: 1567, target: 31, fault: {kind: endless-job}},
+  ]
+---
+# pools-recover: the backoff that a returning multi-node job has caused also delays a small job
+seed: 970003114
+level: 4
+duration: 57600
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, strict_resets: true, job_gap: 60, pools: [{min_nodes: 0, nodes: 4, max_nodes: 5, spares: 1, auto_replace: false, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}, {min_nodes: 0, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 16, zones: [1, 12], falls_back: false, single_zone: true}}
+events: [
+  {at: 988, target: 1, fault: {kind: gang, nodes: 4, lasts: 57600, returns_every: 900}},
+  {at: 4560, target: 1, fault: {kind: jobs, count: 1}},
+  ]
+---
+# outages-are-listed: in observe mode, a faulty node whose machine is removed under a forced breaker has no problem
+seed: 970004314
+level: 4
+duration: 14400
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, strict_resets: true, job_gap: 60, pools: [{min_nodes: 8, nodes: 8, max_nodes: 9, spares: 1, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 600, external: {mode: observe, replace: manual, selects: false}}]}
+events: [
+  {at: 640, target: 0, fault: {kind: failing-check, lasts: 20, fixed_by: reboot}},
+  {at: 640, target: 0, command: {kind: open-breaker, lasts: 2700}},
+  {at: 670, target: 0, fault: {kind: owner-scales, by: -1, announces: false}},
+  ]
+---
+# rollouts-keep-limit: after a restore, a rollout does not count the nodes that have failed since the snapshot
+seed: 970004449
+level: 4
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, strict_resets: true, job_gap: 60, pools: [{min_nodes: 6, nodes: 6, max_nodes: 8, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: karpenter, selects: false}}], site: {boot_minutes: 5, zones: [0, 3, 18], falls_back: true}}
+events: [
+  {at: 604, target: 1, fault: {kind: vanish}},
+  {at: 612, target: 3, fault: {kind: vanish}},
+  {at: 616, target: 4, fault: {kind: vanish}},
+  {at: 620, target: 5, fault: {kind: vanish}},
+  {at: 624, target: 6, fault: {kind: vanish}},
+  {at: 1001, target: 2, command: {kind: cancel-operation, lasts: 1200}},
+  {at: 1665, target: 35, command: {kind: rollout, action: replace, max_unavailable: 4, max_surge: null, deadline: 300}},
+  {at: 1671, target: 34, fault: {kind: xid, code: 79, fixed_by: reboot}},
+  {at: 1675, target: 35, fault: {kind: xid, code: 79, fixed_by: reboot}},
+  {at: 1679, target: 36, fault: {kind: xid, code: 79, fixed_by: reboot}},
+  {at: 1683, target: 37, fault: {kind: xid, code: 79, fixed_by: reboot}},
+  {at: 1707, target: 33, command: {kind: restore, age: 240}},
+  ]
+---
+# disruptions-have-reasons: a notice from level 1 cannot be withdrawn
+seed: 970005025
+level: 1
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: false, old_agents_percent: 0, strict_resets: true, job_gap: 3600, pools: [{min_nodes: 6, nodes: 6, max_nodes: 8, spares: 0, auto_replace: true, repairs: [reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 1969, target: 3, fault: {kind: vanish}},
+  {at: 5488, target: 28, fault: {kind: xid, code: 119, fixed_by: reset-gpu}},
+  {at: 5597, target: 11, fault: {kind: notice, notice: maintenance, lead: 3600, withdrawn_after: 30}},
+  {at: 5601, target: 12, fault: {kind: notice, notice: maintenance, lead: 3600, withdrawn_after: 30}},
+  {at: 5605, target: 13, fault: {kind: notice, notice: maintenance, lead: 3600, withdrawn_after: 30}},
+  {at: 7131, target: 0, command: {kind: raise-level}},
+  {at: 7131, target: 0, command: {kind: raise-level}},
+  {at: 7131, target: 0, command: {kind: raise-level}},
+  ]
+---
+# outages-are-listed: a silent node whose fault was cleared has no problem while a forced breaker keeps it from being declared lost
+seed: 970006462
+level: 1
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: true, agent_repairs: true, old_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 8, nodes: 8, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 5923, target: 27, command: {kind: open-breaker, lasts: 4800}},
+  {at: 6043, target: 27, command: {kind: scheduler-cordon, lasts: 1200, work: driver-upgrade}},
+  {at: 6657, target: 9, fault: {kind: vanish}},
+  {at: 6657, target: 9, fault: {kind: stopped-machine}},
+  {at: 7215, target: 0, command: {kind: raise-level}},
+  {at: 7215, target: 0, command: {kind: raise-level}},
+  {at: 7215, target: 0, command: {kind: raise-level}},
   ]

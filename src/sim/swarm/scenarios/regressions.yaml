@@ -2890,3 +2890,120 @@ events: [
   {at: 6765, target: 6, fault: {kind: stopped-machine}},
   {at: 6885, target: 6, command: {kind: scale, by: -1}},
   ]
+---
+seed: 202349
+level: 4
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 4, nodes: 7, max_nodes: 11, spares: 2, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [0, 4, 27], falls_back: false}, rack_size: 4}
+events: [
+  {at: 3366, target: 39, command: {kind: repair, action: replace}},
+  {at: 3496, target: 39, command: {kind: pause-fleet, lasts: 2700, expires: false}},
+  {at: 3817, target: 3, fault: {kind: dead-machine, fixed_by: replace}},
+  {at: 5445, target: 35, fault: {kind: dead-machine, fixed_by: reboot}},
+  {at: 5815, target: 35, fault: {kind: dead-machine, fixed_by: reboot}},
+  {at: 6472, target: 9, fault: {kind: dark-rack, lasts: 4800}},
+  {at: 6892, target: 14, fault: {kind: dead-machine, fixed_by: reboot}},
+  {at: 6992, target: 9, fault: {kind: dead-machine, fixed_by: replace}},
+  {at: 7112, target: 9, command: {kind: repair, action: reboot}},
+  ]
+---
+seed: 970002580
+level: 4
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: manual, selects: true}}, {min_nodes: 2, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: label, selects: false}}]}
+events: [
+  {at: 2647, target: 35, command: {kind: repair, action: reset-gpu}},
+  {at: 2657, target: 35, fault: {kind: stopped-machine}},
+  ]
+---
+seed: 970004206
+level: 4
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, strict_resets: true, job_gap: 600, pools: [{min_nodes: 7, nodes: 7, max_nodes: 9, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 6847, target: 5, fault: {kind: termination-refusals, lasts: 1800}},
+  {at: 6867, target: 5, fault: {kind: orphan, has_agent: true}},
+  {at: 8147, target: 5, fault: {kind: stray-job, lasts: 600, listed_after: null}},
+  ]
+---
+seed: 970004562
+level: 4
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, strict_resets: true, ignores_gpu_processes: true, job_gap: 600, pools: [{min_nodes: 1, nodes: 7, max_nodes: 9, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null, external: {mode: observe, replace: manual, selects: false}}]}
+events: [
+  {at: 2167, target: 37, command: {kind: toggle-auto-replace}},
+  {at: 3227, target: 2, fault: {kind: notice, notice: reclaim, lead: 120, withdrawn_after: null}},
+  {at: 3231, target: 3, fault: {kind: notice, notice: reclaim, lead: 120, withdrawn_after: null}},
+  {at: 3235, target: 4, fault: {kind: notice, notice: reclaim, lead: 120, withdrawn_after: null}},
+  {at: 3239, target: 5, fault: {kind: notice, notice: reclaim, lead: 120, withdrawn_after: null}},
+  {at: 3243, target: 6, fault: {kind: notice, notice: reclaim, lead: 120, withdrawn_after: null}},
+  {at: 4725, target: 4, command: {kind: set-mode, mode: repair}},
+  {at: 4757, target: 2, fault: {kind: xid, code: 54, fixed_by: repair-host}},
+  {at: 4792, target: 37, fault: {kind: notice, notice: maintenance, lead: 1209600, withdrawn_after: null}},
+  {at: 5109, target: 7, command: {kind: restore, age: 1140}},
+  ]
+---
+seed: 970004667
+level: 4
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 0, strict_resets: true, job_gap: 3600, pools: [{min_nodes: 3, nodes: 6, max_nodes: 10, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: label, selects: false}}]}
+events: [
+  {at: 3087, target: 23, fault: {kind: xid, code: 54, fixed_by: repair-host}},
+  {at: 3107, target: 23, command: {kind: repair, action: replace}},
+  {at: 3117, target: 23, command: {kind: scheduler-cordon, lasts: 300, work: firmware-update}},
+  ]
+---
+seed: 970004659
+level: 4
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 1, nodes: 10, max_nodes: 12, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: true, drain_deadline: 5400}]}
+events: [
+  {at: 801, target: 16, fault: {kind: dead-machine, fixed_by: replace}},
+  {at: 1112, target: 15, fault: {kind: dead-machine, fixed_by: replace}},
+  {at: 1143, target: 23, command: {kind: scale, by: 1}},
+  {at: 1742, target: 34, fault: {kind: dead-machine, fixed_by: replace}},
+  {at: 1746, target: 35, fault: {kind: dead-machine, fixed_by: replace}},
+  {at: 1750, target: 36, fault: {kind: dead-machine, fixed_by: replace}},
+  {at: 1754, target: 37, fault: {kind: dead-machine, fixed_by: replace}},
+  {at: 1758, target: 38, fault: {kind: dead-machine, fixed_by: replace}},
+  {at: 1762, target: 39, fault: {kind: dead-machine, fixed_by: replace}},
+  {at: 1782, target: 34, fault: {kind: failing-check, lasts: 20, fixed_by: repair-host}},
+  {at: 1828, target: 31, command: {kind: uncordon}},
+  {at: 1828, target: 31, fault: {kind: failing-check, lasts: null, fixed_by: repair-host}},
+  ]
+---
+seed: 970004838
+level: 4
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 100, strict_resets: true, ignores_gpu_processes: true, job_gap: 3600, pools: [{min_nodes: 0, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 2, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 0, target: 0, fault: {kind: jobs, count: 8}},
+  {at: 1647, target: 37, command: {kind: scale, by: 2}},
+  {at: 2678, target: 31, fault: {kind: notice, notice: reboot, lead: 43200, withdrawn_after: null}},
+  {at: 3434, target: 30, fault: {kind: notice, notice: reclaim, lead: 120, withdrawn_after: null}},
+  {at: 5002, target: 0, command: {kind: terminate, deadline: 3600}},
+  ]
+---
+seed: 970005446
+level: 4
+duration: 57600
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 0, nodes: 10, max_nodes: 14, spares: 2, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [1, 0], falls_back: false, single_zone: true}, rack_size: 4}
+events: [
+  {at: 2560, target: 9, fault: {kind: termination-refusals, lasts: 600}},
+  {at: 2712, target: 7, fault: {kind: orphan, has_agent: true}},
+  {at: 2993, target: 9, fault: {kind: stray-job, lasts: 600, listed_after: null}},
+  ]
+---
+seed: 970005466
+level: 4
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 5, nodes: 10, max_nodes: 11, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 1902, target: 39, fault: {kind: orphan, has_agent: false}},
+  {at: 1902, target: 39, command: {kind: restore, age: 300}},
+  {at: 2421, target: 13, fault: {kind: termination-refusals, lasts: 1800}},
+  {at: 2596, target: 23, fault: {kind: dead-machine, fixed_by: replace}},
+  {at: 3612, target: 36, fault: {kind: orphan, has_agent: true}},
+  {at: 3902, target: 36, fault: {kind: stray-job, lasts: null, listed_after: null}},
+  {at: 4136, target: 13, fault: {kind: stray-job, lasts: null, listed_after: null}},
+  ]

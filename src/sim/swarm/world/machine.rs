@@ -58,6 +58,8 @@ pub(crate) struct Machine {
     pub(crate) reported_process: bool,
     /// Whether the agent's last health report had a failing check.
     pub(crate) reported_failure: bool,
+    /// Whether an operator has overridden that check, and no report has shown it passing since.
+    pub(crate) is_failure_overridden: bool,
     /// The boot in which the agent last reported XID 79, which stops the work on a GPU.
     pub(crate) stopped_in_boot: Option<u32>,
 

@@ -128,6 +128,7 @@ impl Machine {
         (self.reported_at, self.has_news) = (now, false);
         let notices = (!self.has_old_agent).then_some(NoticeSet { events: notices });
         self.reported_failure = fails || !results.is_empty();
+        self.is_failure_overridden &= self.reported_failure;
         results.push(check);
         ReportHealthRequest {
             node_id: self.id.clone(),
