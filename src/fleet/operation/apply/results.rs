@@ -169,13 +169,7 @@ pub(crate) fn conclude(
     let finished = event(EventKind::OperationStepFinished, operation, message);
     context.emit(finished.change("step", "", step).change("result", "", result));
     repairs::record(state, node, result, &BTreeSet::new());
-    // An agent that returns must not find the command of a step that has ended without it.
-    if let Some(command) = &operation.command
-        && step.needs_idle_gpus()
-        && state.supports(Feature::Effects)
-    {
-        commands::cancel(state, context, command.as_str(), &format!("canceled: {message}"));
-    }
+    cancel_command(state, context, operation, message);
     // A lost node whose agent reported this failure is alive, so it gets time to send a heartbeat.
     let is_just_back =
         node.is_lost() && result == StepResult::Failed && context.actor.starts_with("agent");
@@ -243,6 +237,21 @@ fn await_scheduler(state: &mut FleetState, context: &Context<'_>, node: &Node, c
     edit(state, id, |lifecycle| {
         lifecycle.conditions.retain(|one| one.source != ConditionSource::Scheduler);
     });
+}
+
+/// Cancels the command of a step that has ended without the agent, which must not find it on its return.
+fn cancel_command(
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+    operation: &Operation,
+    why: &str,
+) {
+    if let Some(command) = &operation.command
+        && operation.step().is_some_and(Step::needs_idle_gpus)
+        && state.supports(Feature::Effects)
+    {
+        commands::cancel(state, context, command.as_str(), &format!("canceled: {why}"));
+    }
 }
 
 /// Returns when the machine came back from the operation's host repair. The agent does not know of that
