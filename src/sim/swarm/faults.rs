@@ -168,7 +168,13 @@ impl Machine {
                 self.agent_dead_until = end(now, lasts);
                 self.stop_agent();
             }
-            Fault::Partition { lasts } => self.partitioned_until = after(now, lasts),
+            Fault::Partition { lasts } => {
+                // A partition that begins as another one ends continues it: no request got through.
+                if self.partitioned_until == now && self.heartbeat_at > 0 {
+                    self.reachable_at = self.reachable_at.min(self.heartbeat_at);
+                }
+                self.partitioned_until = after(now, lasts);
+            }
             Fault::DeadMachine { fixed_by } => (self.crash, self.job) = (Some(fixed_by), None),
             Fault::StoppedMachine => {
                 (self.crash, self.job, self.is_stopped) = (Some(Remedy::Reboot), None, true);

@@ -284,3 +284,145 @@ events: [
   {at: 7215, target: 0, command: {kind: raise-level}},
   {at: 7215, target: 0, command: {kind: raise-level}},
   ]
+---
+# outages-are-listed: a termination from level 1 has no problem while its provider refuses it
+seed: 970008023
+level: 1
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 3, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 4, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
+events: [
+  {at: 640, target: 0, fault: {kind: notice, notice: maintenance, lead: 1209600, withdrawn_after: null}},
+  {at: 640, target: 0, fault: {kind: termination-refusals, lasts: 1800}},
+  {at: 760, target: 0, fault: {kind: dead-machine, fixed_by: replace}},
+  {at: 895, target: 0, command: {kind: raise-level}},
+  {at: 895, target: 0, command: {kind: raise-level}},
+  {at: 895, target: 0, command: {kind: raise-level}},
+  ]
+---
+# safeguards-apply: a node in maintenance whose machine is gone still counts toward an external pool's disruption budget
+seed: 970007203
+level: 4
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, strict_resets: true, job_gap: 60, pools: [{min_nodes: 28, nodes: 28, max_nodes: 30, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: label, selects: true}}]}
+events: [
+  {at: 1464, target: 4, command: {kind: drain, lasts: 4800, deadline: 3600}},
+  {at: 1504, target: 4, fault: {kind: vanish}},
+  {at: 2360, target: 1, fault: {kind: failing-check, lasts: null, fixed_by: repair-host}},
+  {at: 2376, target: 5, fault: {kind: failing-check, lasts: null, fixed_by: repair-host}},
+  {at: 2380, target: 6, fault: {kind: failing-check, lasts: null, fixed_by: repair-host}},
+  {at: 3850, target: 1, fault: {kind: owner-scales, by: 1, announces: false}},
+  ]
+---
+# waits-are-alerted: after a takeover and a leader change, the hour before the alert starts again
+seed: 970007260
+level: 4
+duration: 14400
+setup: {workloads: webhook, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 100, strict_resets: true, ignores_gpu_processes: true, job_gap: 60, pools: [{min_nodes: 5, nodes: 10, max_nodes: 14, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 4, max_nodes: 7, spares: 1, auto_replace: false, repairs: [reboot, repair-host], preflight: null, reserved: true, autoscaling: scheduled, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 4803, target: 17, command: {kind: rollout, action: reset-gpu, max_unavailable: 4, max_surge: null, deadline: null}},
+  {at: 5814, target: 19, fault: {kind: leader-change}},
+  ]
+---
+# waits-are-alerted: in cordon mode, a job that outlasts an interruption that did not happen raises no alert
+seed: 970007853
+level: 4
+duration: 14400
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 100, waiting_agents: true, ignores_gpu_processes: true, job_gap: 600, pools: [{min_nodes: 4, nodes: 7, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: observe, replace: manual, selects: false}}], site: {boot_minutes: 5, zones: [2, 3, 4], falls_back: false}}
+events: [
+  {at: 3003, target: 22, fault: {kind: notice, notice: maintenance, lead: 3600, withdrawn_after: 30}},
+  {at: 3103, target: 22, fault: {kind: endless-job}},
+  {at: 6027, target: 8, fault: {kind: notice, notice: reboot, lead: 6000, withdrawn_after: null}},
+  {at: 6365, target: 5, command: {kind: set-mode, mode: cordon}},
+  ]
+---
+# states-are-true: while the scheduler does not respond, a new job does not reopen a finished drain
+seed: 970007525
+level: 1
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 2, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 1, nodes: 3, max_nodes: 4, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
+events: [
+  {at: 1805, target: 26, command: {kind: drain, lasts: 4800, deadline: 300}},
+  {at: 3736, target: 22, fault: {kind: scheduler-outage, lasts: 960}},
+  {at: 3823, target: 0, command: {kind: raise-level}},
+  {at: 3823, target: 0, command: {kind: raise-level}},
+  {at: 3823, target: 0, command: {kind: raise-level}},
+  {at: 3835, target: 0, fault: {kind: stray-job, lasts: 600, listed_after: null}},
+  ]
+---
+# jobs-survive: a termination that level 1 began for a partitioned machine cannot be withdrawn
+seed: 970008531
+level: 1
+duration: 14400
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, strict_resets: true, job_gap: 60, pools: [{min_nodes: 5, nodes: 10, max_nodes: 12, spares: 0, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: reactive, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 12, max_nodes: 12, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}]}
+events: [
+  {at: 1340, target: 10, fault: {kind: xid, code: 119, fixed_by: repair-host}},
+  {at: 1509, target: 26, command: {kind: open-breaker, lasts: 1200}},
+  {at: 1519, target: 26, fault: {kind: dead-agent, lasts: 1800}},
+  {at: 2316, target: 20, fault: {kind: termination-refusals, lasts: 600}},
+  {at: 2848, target: 0, command: {kind: raise-level}},
+  {at: 2848, target: 0, command: {kind: raise-level}},
+  {at: 2848, target: 0, command: {kind: raise-level}},
+  ]
+---
+# pools-recover: a job that starts during `instance terminate` has no deadline, and its machine uses up the disruption budget
+seed: 970008723
+level: 1
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 5, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 640, target: 0, fault: {kind: launch-refusals, error: rate-limited, lasts: 2340}},
+  {at: 640, target: 0, fault: {kind: failing-check, lasts: 300, fixed_by: reboot}},
+  {at: 875, target: 0, command: {kind: raise-level}},
+  {at: 875, target: 0, command: {kind: raise-level}},
+  {at: 875, target: 0, command: {kind: raise-level}},
+  {at: 875, target: 0, fault: {kind: termination-refusals, lasts: 1800}},
+  {at: 875, target: 0, fault: {kind: stopped-machine}},
+  {at: 935, target: 0, command: {kind: terminate, deadline: 5400}},
+  {at: 1797, target: 13, command: {kind: pause, lasts: 300}},
+  {at: 1807, target: 13, command: {kind: cordon, lasts: 1200, work: driver-upgrade}},
+  {at: 1994, target: 0, fault: {kind: stray-job, lasts: null, listed_after: null}},
+  ]
+---
+# safeguards-apply: a new leader does not know that a termination was refused, and repeats it
+seed: 970009591
+level: 4
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 50, strict_resets: true, job_gap: 600, pools: [{min_nodes: 1, nodes: 30, max_nodes: 30, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 647, target: 1, command: {kind: scheduler-cordon, lasts: 2700, work: driver-upgrade}},
+  {at: 1067, target: 2, fault: {kind: jobs, count: 2}},
+  {at: 1623, target: 33, command: {kind: open-breaker, lasts: 4800}},
+  {at: 2006, target: 35, fault: {kind: xid, code: 79, fixed_by: reboot}},
+  {at: 2010, target: 36, fault: {kind: xid, code: 79, fixed_by: reboot}},
+  {at: 2014, target: 37, fault: {kind: xid, code: 79, fixed_by: reboot}},
+  {at: 2495, target: 10, fault: {kind: stray-job, lasts: null, listed_after: null}},
+  {at: 3506, target: 35, fault: {kind: webhook-outage, lasts: 300}},
+  {at: 6515, target: 0, fault: {kind: termination-refusals, lasts: 1800}},
+  {at: 7070, target: 37, command: {kind: open-breaker, lasts: 4800}},
+  {at: 7070, target: 37, fault: {kind: leader-change}},
+  ]
+---
+# safeguards-apply: in adopt mode, the snapshot's request to replace a machine is shown as current
+seed: 970009679
+level: 4
+duration: 14400
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 50, strict_resets: true, job_gap: 3600, pools: [{min_nodes: 4, nodes: 7, max_nodes: 10, spares: 1, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: manual, selects: false}}], rack_size: 5}
+events: [
+  {at: 960, target: 0, fault: {kind: xid, code: 79, fixed_by: reboot}},
+  {at: 1333, target: 25, command: {kind: rollout, action: replace, max_unavailable: 1, max_surge: null, deadline: null}},
+  {at: 1737, target: 16, command: {kind: restore, age: 600}},
+  ]
+---
+# machines-are-used: a machine that never joined its scheduler stays after its termination was withdrawn
+seed: 970009857
+level: 4
+duration: 57600
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 50, waiting_agents: true, strict_resets: true, job_gap: 600, pools: [{min_nodes: 0, nodes: 9, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [2, 2], falls_back: false, single_zone: true}}
+events: [
+  {at: 0, target: 0, fault: {kind: jobs, count: 18}},
+  {at: 5030, target: 10, fault: {kind: bad-launches, defect: never-joins, count: 1}},
+  {at: 5785, target: 17, fault: {kind: vanish}},
+  {at: 5789, target: 18, fault: {kind: vanish}},
+  {at: 6553, target: 0, fault: {kind: leader-change}},
+  {at: 6945, target: 17, command: {kind: pause, lasts: 300}},
+  ]

@@ -3007,3 +3007,13 @@ events: [
   {at: 3902, target: 36, fault: {kind: stray-job, lasts: null, listed_after: null}},
   {at: 4136, target: 13, fault: {kind: stray-job, lasts: null, listed_after: null}},
   ]
+---
+seed: 970009881
+level: 4
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 1, nodes: 5, max_nodes: 8, spares: 1, auto_replace: false, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [2, 3, 18], falls_back: true}}
+events: [
+  {at: 5416, target: 19, fault: {kind: partition, lasts: 120}},
+  {at: 6513, target: 35, fault: {kind: partition, lasts: 120}},
+  {at: 6633, target: 35, fault: {kind: partition, lasts: 2400}},
+  ]
