@@ -14,6 +14,7 @@ use navarch_provider::{
 };
 use navarch_store::leader::{Controller, LeaderSession, Report};
 
+use super::objections;
 use crate::{
     periods::{BUSY_PERIOD, IDLE_PERIOD},
     provider::{
@@ -34,6 +35,9 @@ const POLL_SPACING: Duration = Duration::from_millis(250);
 /// is billed forever. The value matches the minimum gap between two listings by the orphans
 /// controller.
 const MISSING_FOR: Duration = Duration::from_secs(60);
+/// How long a provider must report a machine as running to show that a request without a clear
+/// answer has had no effect. It exceeds the timeout of a call by the time that listings may lag.
+const RUNNING_FOR: Duration = Duration::from_secs(120);
 /// How long one run of the controller waits for provider responses. The next run handles responses
 /// that arrive later.
 const PASS_TIMEOUT: Duration = Duration::from_secs(5);
@@ -55,8 +59,34 @@ struct TerminationAttempt {
     not_before: Instant,
     /// Since when the provider has consistently reported the machine as not found.
     missing_since: Option<Instant>,
-    /// Whether the provider may have received the termination request.
-    requested: bool,
+    receipt: Receipt,
+}
+
+/// Whether the provider has the request to terminate a machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Receipt {
+    /// It has not, so the termination can be withdrawn.
+    Lacking,
+    /// A call had no clear answer, or an earlier leader may have made one. The value says since when
+    /// the machine has been running without a further request.
+    Unknown(Option<Instant>),
+    Accepted,
+}
+
+impl Receipt {
+    fn after(self, answer: &Result<TerminationStatus, ProviderError>, now: Instant) -> Self {
+        match (self, answer) {
+            (Self::Accepted, _) => self,
+            (_, Err(error)) if error.conclusion() != RetryAdvice::Ambiguous => self,
+            (_, Err(_) | Ok(TerminationStatus::Missing)) => Self::Unknown(None),
+            (Self::Lacking, Ok(TerminationStatus::NotRequested)) => self,
+            (Self::Unknown(since), Ok(TerminationStatus::NotRequested)) => {
+                let is_over = since.is_some_and(|at| now.since(at) >= RUNNING_FOR);
+                if is_over { Self::Lacking } else { Self::Unknown(since.or(Some(now))) }
+            }
+            (_, Ok(_)) => Self::Accepted,
+        }
+    }
 }
 
 /// The provider's status of a machine that is being terminated.
@@ -65,6 +95,8 @@ enum TerminationStatus {
     /// The machine is terminated. The value is the termination time, or 0 if unknown.
     Gone(u64),
     Present,
+    /// A provider that is no cloud has begun, and may need another request, such as to retry a wipe.
+    Begun,
     /// A cloud is shutting the machine down, and needs no further request.
     ShuttingDown,
     /// The provider has no such machine.
@@ -81,7 +113,7 @@ impl Terminator {
 
     /// Withdraws the terminations that the provider has refused, and that would not start now.
     fn withdrawals(&self, fleet: &FleetState, now: LogTime) -> Vec<Kind> {
-        let refused = self.attempts.iter().filter(|(_, attempt)| !attempt.requested);
+        let refused = self.attempts.iter().filter(|(_, one)| one.receipt == Receipt::Lacking);
         let instances = refused.filter_map(|(id, _)| fleet.instance(id));
         // An orphan never was a running instance, so its termination only waits.
         let is_orphan = |one: &Instance| {
@@ -90,7 +122,7 @@ impl Terminator {
         };
         let instances = instances.filter(|one| !self.calls.has(one) && !is_orphan(one));
         let withdrawals = instances.filter_map(|instance| {
-            let why = objection(fleet, instance, now)?;
+            let why = objections::of_operation(fleet, instance, now)?;
             Some(Kind::WithdrawTermination(WithdrawTermination {
                 instance_id: instance.id.to_string(),
                 instance_revision: instance.revision.0,
@@ -114,17 +146,12 @@ impl Terminator {
             self.calls.begin(&mut due, provider_of, |provider, instance| {
                 // A previous leader may already have sent the termination request.
                 let since = instance.state_since.plus_ms(millis(POLL_INTERVAL));
-                let requested = since <= started_at || instance.state_since < opened_at;
+                let may_be_sent = since <= started_at || instance.state_since < opened_at;
+                let receipt = if may_be_sent { Receipt::Unknown(None) } else { Receipt::Lacking };
                 let first =
-                    TerminationAttempt { not_before: clock.now(), missing_since: None, requested };
-                let requested = attempts.entry(instance.id.to_string()).or_insert(first).requested;
-                terminate_and_check(
-                    leader.clone(),
-                    schedulers.clone(),
-                    provider,
-                    instance,
-                    requested,
-                )
+                    TerminationAttempt { not_before: clock.now(), missing_since: None, receipt };
+                let receipt = attempts.entry(instance.id.to_string()).or_insert(first).receipt;
+                terminate_and_check(leader.clone(), schedulers.clone(), provider, instance, receipt)
             });
             let Some((instance, answer)) = self.calls.next(&clock, until).await else { break };
             self.conclude(leader, &instance, answer, report).await;
@@ -157,13 +184,13 @@ impl Terminator {
         let now = leader.store().clock().now();
         let previous = self.attempts.get(id);
         let before = previous.and_then(|attempt| attempt.missing_since);
-        let not_received = matches!(&answer, Err(error) if error.conclusion() != RetryAdvice::Ambiguous)
-            || answer.as_ref().is_ok_and(|status| *status == TerminationStatus::NotRequested);
-        let requested = !not_received || previous.is_some_and(|attempt| attempt.requested);
+        let receipt =
+            previous.map_or(Receipt::Unknown(None), |one| one.receipt).after(&answer, now);
         let (missing_since, pause) = match &answer {
             Ok(
                 TerminationStatus::Gone(_)
                 | TerminationStatus::Present
+                | TerminationStatus::Begun
                 | TerminationStatus::NotRequested,
             ) => (None, POLL_INTERVAL),
             Ok(TerminationStatus::ShuttingDown) => {
@@ -176,10 +203,19 @@ impl Terminator {
         };
         let ended_ms = match answer {
             Ok(TerminationStatus::Gone(ended_ms)) => Some(ended_ms),
+            Ok(TerminationStatus::NotRequested) => {
+                let (fleet, now) = (leader.view().fleet, LogTime::from_ms(leader.now_ms()));
+                if let Some(why) =
+                    objections::without_operation(&fleet, &self.schedulers, instance, now)
+                {
+                    report.fail(format!("the termination of instance {id} waits: {why}"));
+                }
+                None
+            }
             Ok(
                 TerminationStatus::Present
-                | TerminationStatus::ShuttingDown
-                | TerminationStatus::NotRequested,
+                | TerminationStatus::Begun
+                | TerminationStatus::ShuttingDown,
             ) => None,
             Ok(TerminationStatus::Missing) => {
                 missing_since.is_some_and(|at| now.since(at) >= MISSING_FOR).then_some(0)
@@ -191,7 +227,7 @@ impl Terminator {
         };
         self.attempts.insert(
             id.to_owned(),
-            TerminationAttempt { not_before: now + pause, missing_since, requested },
+            TerminationAttempt { not_before: now + pause, missing_since, receipt },
         );
         if let Some(ended_ms) = ended_ms {
             let ended_ms = if leader.view().fleet.supports(Feature::Costs) { ended_ms } else { 0 };
@@ -244,30 +280,6 @@ fn terminate_failed(fleet: &FleetState) -> Vec<Kind> {
     with_machine.map(terminate).collect()
 }
 
-/// Returns what has changed since an operation requested the instance's termination, and would have
-/// kept it from doing so.
-fn objection(fleet: &FleetState, instance: &Instance, now: LogTime) -> Option<String> {
-    let node =
-        fleet.node_being_terminated(instance).filter(|_| fleet.supports(Feature::Effects))?;
-    let is_needed = || {
-        let pool = fleet.pool(instance.pool.as_str());
-        pool.is_some_and(|one| fleet.pool_counts(one.name.as_str()).size() < fleet.wanted_size(one))
-    };
-    let change = match node.operation()?.cause {
-        // An orphan stays `terminating`, and the check of its work comes before each request.
-        Cause::Orphan => return fleet.objection_to_termination(node, now),
-        _ if node.delays_termination() => "work has started on the node",
-        Cause::ScaleDown if is_needed() => "the pool needs the machine again",
-        // A free node's replacement continues, so that a flapping check cannot start it over and over.
-        Cause::Fault if node.faults().next().is_none() && !node.terminates_if_free() => {
-            "the node's fault has cleared"
-        }
-        Cause::Unreachable if !node.is_lost() => "the node sends heartbeats again",
-        _ => return fleet.objection_to_termination(node, now),
-    };
-    Some(change.to_owned())
-}
-
 fn pause_after(error: &ProviderError) -> Duration {
     match error.conclusion() {
         RetryAdvice::Wait(pause) => pause.max(POLL_INTERVAL),
@@ -282,14 +294,14 @@ async fn terminate_and_check(
     schedulers: Schedulers,
     provider: Result<Arc<RateLimitedProvider>, String>,
     instance: Arc<Instance>,
-    requested: bool,
+    receipt: Receipt,
 ) -> Result<TerminationStatus, ProviderError> {
     let provider = provider.map_err(ProviderError::Unreachable)?;
     // Only a confirmed launch can be terminating, and a confirmed launch always has a provider
     // reference.
     let Some(provider_ref) = &instance.provider_ref else { return Ok(TerminationStatus::Gone(0)) };
     let provider_ref = provider_ref.as_str();
-    let check = async || {
+    let check = async || -> Result<TerminationStatus, ProviderError> {
         let machine =
             provider.record_retry_after(provider.acquire().await.get(provider_ref).await)?;
         Ok(termination_status(&leader.view().fleet, &instance, machine))
@@ -300,19 +312,26 @@ async fn terminate_and_check(
     {
         // The machine may also end in another way while its work is awaited.
         return match check().await? {
-            TerminationStatus::Present if !requested => Ok(TerminationStatus::NotRequested),
+            TerminationStatus::Present if receipt != Receipt::Accepted => {
+                Ok(TerminationStatus::NotRequested)
+            }
             status => Ok(status),
         };
     }
-    let before = if requested { Some(check().await?) } else { None };
+    let before = if receipt == Receipt::Lacking { None } else { Some(check().await?) };
     if let Some(status @ (TerminationStatus::Gone(_) | TerminationStatus::ShuttingDown)) = before {
         return Ok(status);
     }
     let permitted = provider.acquire().await;
     leader.check_lease().map_err(|error| ProviderError::Unreachable(error.to_string()))?;
-    let now = LogTime::from_ms(leader.now_ms());
-    if !requested && objection(&leader.view().fleet, &instance, now).is_some() {
-        return Ok(TerminationStatus::NotRequested);
+    let (fleet, now) = (leader.view().fleet, LogTime::from_ms(leader.now_ms()));
+    let objection = objections::of_operation(&fleet, &instance, now)
+        .or_else(|| objections::without_operation(&fleet, &schedulers, &instance, now));
+    match before {
+        _ if objection.is_none() || receipt == Receipt::Accepted => {}
+        None | Some(TerminationStatus::Present) => return Ok(TerminationStatus::NotRequested),
+        Some(TerminationStatus::Missing) => return Ok(TerminationStatus::Missing),
+        Some(_) => {}
     }
     let permit = schedulers.permit(&leader, &instance, Step::Terminate)?;
     leader.crash_point("terminate", "before");
@@ -326,7 +345,8 @@ async fn terminate_and_check(
         },
         Termination::Accepted | Termination::NeverExisted => match before {
             Some(termination_status) => Ok(termination_status),
-            None => check().await,
+            // An error of the lookup must not look like a refusal of the termination.
+            None => Ok(check().await.unwrap_or(TerminationStatus::Present)),
         },
     }
 }
@@ -355,13 +375,11 @@ fn termination_status(
             TerminationStatus::Gone(machine.terminated_at_ms.unwrap_or_default())
         }
         _ if owner.is_some_and(|owner| wanted(owner.state)) => TerminationStatus::Gone(0),
-        // A non-cloud provider may need another termination request, such as to retry a host wipe.
         MachineState::Terminating if kind.is_some_and(ProviderType::is_cloud) => {
             TerminationStatus::ShuttingDown
         }
-        MachineState::Provisioning | MachineState::Running | MachineState::Terminating => {
-            TerminationStatus::Present
-        }
+        MachineState::Terminating => TerminationStatus::Begun,
+        MachineState::Provisioning | MachineState::Running => TerminationStatus::Present,
     }
 }
 

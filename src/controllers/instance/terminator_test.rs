@@ -1,5 +1,5 @@
 use navarch_cluster::ReplicaId;
-use navarch_proto::fleet::{FailInstance, FailureKind};
+use navarch_proto::fleet::{FailInstance, FailureKind, PausePool};
 
 use super::*;
 use crate::testing::{Call, TestFleet, machine, pool};
@@ -132,7 +132,7 @@ async fn terminator_handles_new_terminations_before_retries() {
         let not_before = now - Duration::from_secs(before);
         terminator.attempts.insert(
             id.to_owned(),
-            TerminationAttempt { not_before, missing_since: None, requested: true },
+            TerminationAttempt { not_before, missing_since: None, receipt: Receipt::Accepted },
         );
     }
     let due = terminator.due(&world.fleet(), now);
@@ -172,4 +172,24 @@ async fn new_machine_that_reuses_the_id_of_a_terminated_machine_is_not_terminate
     let ends = world.cloud().take_calls();
     let ends = ends.iter().filter(|call| matches!(call, Call::Terminate(_))).count();
     assert_eq!(ends, 2, "no request may be sent once the machine is gone");
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn refused_termination_of_a_machine_without_a_node_waits_for_the_end_of_a_pause() {
+    let world = TestFleet::new(vec![pool("a", 0, 5)]);
+    world.launched("i1", "a");
+    let (instance_id, kind) = ("i1".to_owned(), FailureKind::Stale.into());
+    world.accept(Kind::FailInstance(FailInstance { instance_id, kind, ..Default::default() }));
+    let pause = |paused| {
+        world.accept(Kind::PausePool(PausePool { pool: "a".into(), paused, ..Default::default() }))
+    };
+    world.cloud().script_terminations(vec![Err(ProviderError::Unreachable("no".to_owned())); 3]);
+    assert_eq!(gone_after(&world, 12).await, None);
+    pause(true);
+    world.cloud().take_calls();
+    world.cloud().script_lookups(vec![Some(MachineState::Running); 13]);
+    assert_eq!(gone_after(&world, 60).await, None);
+    assert!(!world.cloud().take_calls().iter().any(|call| matches!(call, Call::Terminate(_))));
+    pause(false);
+    assert!(gone_after(&world, 60).await.is_some());
 }

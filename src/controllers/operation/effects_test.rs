@@ -59,6 +59,28 @@ async fn refused_termination_ends_no_job_for_a_fault_that_has_cleared() {
 }
 
 #[tokio::test(flavor = "current_thread")]
+async fn new_leader_withdraws_a_termination_once_the_provider_shows_that_it_had_no_effect() {
+    let mut fleet = with_witness(4, |pool| pool.repair = vec!["replace".to_owned()]).await;
+    refuse_terminations(&mut fleet);
+    fail(&mut fleet, true).await;
+    fleet.boot_requested().await;
+    fleet.run(HOUR).await;
+    fleet.report_processes(NODE, true).await;
+    fleet.run(10).await;
+    fleet.controllers.pop();
+    fleet.report(NODE, vec![]).await;
+    fleet.world.cloud().take_calls();
+    fleet.world.cloud().script_lookups([Some(MachineState::Running); 60]);
+    refuse_terminations(&mut fleet);
+    fleet.run(60).await;
+    assert_eq!(fleet.instance_state(NODE), InstanceState::Terminating);
+    fleet.run(90).await;
+    assert_eq!(fleet.instance_state(NODE), InstanceState::Running);
+    let calls = fleet.world.cloud().take_calls();
+    assert!(!calls.iter().any(|call| matches!(call, Call::Terminate(..))), "{calls:?}");
+}
+
+#[tokio::test(flavor = "current_thread")]
 async fn time_for_a_fault_outlasts_the_operations_of_a_node_that_is_lost_and_found() {
     let mut fleet = Fixture::new().await;
     fleet.use_webhook();

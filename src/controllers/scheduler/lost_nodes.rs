@@ -6,6 +6,7 @@ use std::{collections::BTreeMap, fmt, time::Duration};
 use navarch_fleet::{
     FleetState, Instance, Liveness, LogTime, Node, PoolName, Problem, ProblemKind,
 };
+use navarch_scheduler::SchedulerNode;
 
 use super::{
     occupation::describe_work,
@@ -97,14 +98,30 @@ impl fmt::Display for Protection {
 }
 
 impl SchedulerView {
-    /// Records since when each lost node has not responded to the scheduler, keeping the times in
-    /// `before` from the previous poll.
+    /// Records since when each lost node, and each busy node without an agent, has not responded to
+    /// the scheduler, keeping the times in `before` from the previous poll.
     pub(super) fn note_unresponsive(&mut self, fleet: &FleetState, before: &BTreeMap<String, u64>) {
         let lost = fleet.inactive_nodes().filter(|node| node.is_lost());
         let ids = lost.map(|node| node.id.as_str());
         let unresponsive = ids.filter(|id| self.node(id).is_some_and(|seen| !seen.is_responding));
-        let since = |id: &str| (id.to_owned(), before.get(id).copied().unwrap_or(self.at_ms));
-        self.unresponsive_since_ms = unresponsive.map(since).collect();
+        let unmatched = self.unmatched_busy_nodes().filter(|seen| !seen.is_responding);
+        let keys = unresponsive.map(str::to_owned).chain(unmatched.map(unmatched_key));
+        let since = |key: String| {
+            let since_ms = before.get(&key).copied().unwrap_or(self.at_ms);
+            (key, since_ms)
+        };
+        self.unresponsive_since_ms = keys.map(since).collect();
+    }
+
+    /// Returns what protects the work of a scheduler node, whose silence is recorded under `key`.
+    fn protection_of_work(&self, seen: &SchedulerNode, key: &str) -> Option<Protection> {
+        let (scheduler, work) = (self.name, describe_work(&seen.work));
+        if seen.is_responding {
+            return Some(Protection::Busy { scheduler, work });
+        }
+        let since_ms = self.unresponsive_since_ms.get(key).copied().unwrap_or(self.at_ms);
+        (self.at_ms < since_ms.saturating_add(WORK_ENDS_WITHIN_MS))
+            .then_some(Protection::WorkEnding { scheduler, work })
     }
 
     fn protection(&self, fleet: &FleetState, node: &Node) -> Option<Protection> {
@@ -114,18 +131,17 @@ impl SchedulerView {
             return Some(Protection::Unidentified { scheduler, name: unmatched.name.clone() });
         };
         let is_cordoned = seen.cordoned_by_us.is_some() || seen.cordoned_by_others.is_some();
-        match (seen.is_responding, seen.work.is_empty()) {
-            (true, false) => Some(Protection::Busy { scheduler, work: describe_work(&seen.work) }),
-            (true, true) => (!is_cordoned && is_acted_on(fleet, node))
+        match seen.work.is_empty() {
+            false => self.protection_of_work(seen, id),
+            true => (seen.is_responding && !is_cordoned && is_acted_on(fleet, node))
                 .then_some(Protection::NotCordoned { scheduler }),
-            (false, false) => {
-                let since_ms = self.unresponsive_since_ms.get(id).copied().unwrap_or(self.at_ms);
-                (self.at_ms < since_ms.saturating_add(WORK_ENDS_WITHIN_MS))
-                    .then(|| Protection::WorkEnding { scheduler, work: describe_work(&seen.work) })
-            }
-            (false, true) => None,
         }
     }
+}
+
+/// Returns a key for a scheduler node that cannot be the ID of a fleet node.
+fn unmatched_key(seen: &SchedulerNode) -> String {
+    format!("\n{}", seen.name)
 }
 
 impl Schedulers {
@@ -169,9 +185,9 @@ impl Schedulers {
             }
             SchedulerAnswer::Fresh(view) => view,
         };
-        // Jobs survive a partition, and no agent shows since when the machine has been unreachable.
-        let work = describe_work(&view.unmatched_busy_named(names).next()?.work);
-        Some(Protection::Busy { scheduler: view.name, work }.to_string())
+        let mut named = view.unmatched_busy_named(names);
+        let protection = named.find_map(|seen| view.protection_of_work(seen, &unmatched_key(seen)));
+        protection.map(|one| one.to_string())
     }
 
     /// Returns evidence that an instance whose agent has not registered may be running work.
@@ -183,7 +199,8 @@ impl Schedulers {
     ) -> Option<String> {
         let names = [instance.id.as_str(), instance.provider_ref.as_ref()?.as_str()];
         let answer = self.of(fleet, &instance.pool, now_ms);
-        if instance.adopted && matches!(answer, SchedulerAnswer::NoScheduler) {
+        if instance.adopted && instance.is_live() && matches!(answer, SchedulerAnswer::NoScheduler)
+        {
             let since_ms = instance.state_since.as_ms().max(fleet.restored_ms());
             let is_recent = now_ms < since_ms.saturating_add(WORK_ENDS_WITHIN_MS);
             let why = "the machine was adopted recently, and may be running jobs";

@@ -151,13 +151,17 @@ impl SchedulerView {
             .find(|seen| seen.is_responding)
     }
 
+    /// Returns the busy scheduler nodes that match no fleet node.
+    pub(super) fn unmatched_busy_nodes(&self) -> impl Iterator<Item = &SchedulerNode> {
+        self.unmatched_busy.iter().filter_map(|index| self.snapshot.nodes.get(*index))
+    }
+
     /// Returns the busy scheduler nodes that match no fleet node and have one of `names`.
     pub(super) fn unmatched_busy_named(
         &self,
         names: &[&str],
     ) -> impl Iterator<Item = &SchedulerNode> {
-        let busy = self.unmatched_busy.iter().filter_map(|index| self.snapshot.nodes.get(*index));
-        busy.filter(move |seen| {
+        self.unmatched_busy_nodes().filter(move |seen| {
             let mut known = seen.machine_ids.iter().chain(&seen.hosts).chain([&seen.name]);
             known.any(|one| !one.is_empty() && names.contains(&one.as_str()))
         })
@@ -237,9 +241,8 @@ impl SchedulerView {
                 && providers.any(|spec| spec.name == one.provider.as_str() && spec.hosts.is_empty())
         };
         let created_ms = instance.filter(is_new).map_or(0, |one| one.created_at.as_ms());
-        let busy = self.unmatched_busy.iter().filter_map(|index| self.snapshot.nodes.get(*index));
         // One second is added, because schedulers round the join time down to a second.
-        busy.filter(move |seen| {
+        self.unmatched_busy_nodes().filter(move |seen| {
             seen.joined_ms.is_none_or(|ms| ms.saturating_add(1_000) > created_ms)
         })
     }

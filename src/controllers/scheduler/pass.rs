@@ -113,6 +113,9 @@ impl Pass {
         // Updates of the pools' job demand are not counted in `report.steps`, because a nonzero
         // count makes the controller poll the scheduler again early.
         let _ = self.leader.apply_steps(demands, &mut report).await;
+        if view.is_err() {
+            let _ = self.leader.apply_steps(self.reopened_drains(&fleet), &mut report).await;
+        }
         report.steps = 0;
         if let (Ok(view), Ok(scheduler)) = (view, self.scheduler.clone()) {
             self.follow(&fleet, &view, &*scheduler, &mut report).await;
@@ -122,6 +125,19 @@ impl Pass {
             self.memory.plugins.restart(&self.leader, &view, &*scheduler, &mut report).await;
         }
         (report, self.memory)
+    }
+
+    /// Continues the finished drains of nodes whose agent reports work, which needs no scheduler.
+    fn reopened_drains(&self, fleet: &FleetState) -> Vec<Kind> {
+        let now = LogTime::from_ms(self.leader.now_ms());
+        let drained = fleet.inactive_nodes().filter(|node| {
+            matches!(node.administrative, SchedulingState::Draining(drain) if drain.drained)
+                && fleet.notifier_of(node.pool.as_ref()) == Some(&self.spec)
+        });
+        let reopen = |node: &Arc<Node>| {
+            conclude(fleet, node, &self.schedulers.observe(fleet, node, now), "", now)
+        };
+        drained.filter_map(reopen).collect()
     }
 
     async fn poll(&self) -> Result<(Arc<dyn Scheduler>, Snapshot), String> {

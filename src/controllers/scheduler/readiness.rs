@@ -98,10 +98,15 @@ impl SchedulerView {
         let nodes =
             fleet.nodes().filter(|node| fleet.notifier_of(node.pool.as_ref()) == Some(spec));
         for node in nodes {
+            let (id, known) = (node.id.as_str(), node.unusable());
             if !self.expects(fleet, node) {
+                // The verdict still holds if the termination is withdrawn.
+                let may_return = fleet.instance_of(node).is_some_and(|one| one.is_revocable);
+                if let Some(known) = known.filter(|_| may_return && !node.is_gone()) {
+                    self.not_ready.insert(id.to_owned(), known.clone());
+                }
                 continue;
             }
-            let (id, known) = (node.id.as_str(), node.unusable());
             // This poll began before the node registered or its machine was changed.
             if let Some(known) = known.filter(|known| known.since_ms > self.at_ms) {
                 self.not_ready.insert(id.to_owned(), known.clone());

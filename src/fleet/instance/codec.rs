@@ -40,6 +40,7 @@ pub(crate) fn to_record(instance: &Instance) -> fleet::InstanceRecord {
         gpu_count: instance.gpu_count,
         failure: instance.failure.into(),
         adopted: instance.adopted,
+        is_revocable: instance.is_revocable,
         launched_with: instance.launched_with.as_deref().cloned(),
         replaced_by: text_of(instance.replaced_by.as_ref()),
         ordered: instance.ordered.as_ref().map(|ordered| fleet::OrderedLocation {
@@ -84,6 +85,7 @@ pub(crate) fn from_record(
         gpu_count: record.gpu_count,
         failure: known("failure", record.failure)?,
         adopted: record.adopted,
+        is_revocable: record.is_revocable,
         launched_with: record.launched_with.map(Arc::new),
     })
 }

@@ -74,6 +74,9 @@ pub struct Instance {
     /// such as the preflight check, do not apply to such a machine. Always false below feature
     /// level 2.
     pub adopted: bool,
+    /// Whether Navarch has requested the termination, and not an operator. Until the provider accepts
+    /// such a request, safeguards and new work stop it. Always false below feature level 4.
+    pub is_revocable: bool,
     /// The settings that the machine was launched with, saved when a new configuration changes
     /// them. `None` means that the machine matches the current configuration.
     pub launched_with: Option<Arc<MachineSettings>>,
@@ -134,6 +137,7 @@ impl Instance {
             gpu_count: 0,
             failure: FailureKind::Unspecified,
             adopted: false,
+            is_revocable: false,
             launched_with: None,
         }
     }

@@ -223,7 +223,6 @@ pub struct Operation {
     pub command: Option<CommandId>,
     /// For a restart, whether the provider accepted the request. For a host repair or a
     /// verification, whether a health report has arrived since the repair.
-    /// At a termination from feature level 4 on: whether this operation has requested it.
     pub is_confirmed: bool,
     /// The node drain that the operation requested. It stays in effect until the operation ends.
     pub drain: Option<DrainRequest>,

@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use navarch_proto::fleet::{Accepted, RecordOrphan, Witness};
 
-use super::{instances, matching, withdraw_termination};
+use super::{instances, matching};
 use crate::{
     compat::feature::Feature,
     event::{Context, Event, EventKind, Subject},
@@ -66,6 +66,7 @@ pub(crate) fn apply(
     state.instances.insert(Instance {
         provider_ref: Some(provider_ref),
         status_message: stored(&proposal.reason, MAX_REASON_BYTES),
+        is_revocable: state.supports(Feature::Effects),
         ..begun
     });
     if let Some((node, instance)) = node.zip(state.instances.get(id.as_str()).cloned()) {
@@ -73,7 +74,6 @@ pub(crate) fn apply(
         if state.supports(Feature::Effects) {
             // Work that starts before the provider accepts the request delays it.
             jobs::note_termination(state, &node, Witness::Idle);
-            withdraw_termination::note_requester(state, &node, true);
         }
     }
     Ok(shared::accepted_instance(state, id.as_str()))

@@ -48,6 +48,7 @@ pub(crate) fn apply(
     if after == InstanceState::PendingRegistration {
         settle_join(state, context, instance.id.as_str());
     } else {
+        super::withdraw_termination::set_revocable(state, &instance, true);
         matching::join_for_termination(state, context, instance.id.as_str());
     }
     Ok(shared::accepted_instance(state, instance.id.as_str()))

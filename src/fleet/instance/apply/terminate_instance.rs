@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use navarch_proto::fleet::{Accepted, TerminateInstance, Witness};
 
-use super::{instances, relaunches};
+use super::{instances, relaunches, withdraw_termination};
 use crate::{
     event::{Context, Event, EventKind, Subject},
     instance::{
@@ -42,12 +42,14 @@ pub(crate) fn apply(
     }
     // Repeating a termination with `--force` stops its wait for work that has started since.
     let is_news = after != instance.state || proposal.witness() == Witness::Busy;
+    if is_news {
+        withdraw_termination::set_revocable(state, &instance, !by_operator);
+    }
     if let Some(node) = state.node_of_instance(instance.id.as_str()).cloned()
         && by_operator
         && is_news
     {
         jobs::note_termination(state, &node, proposal.witness());
-        super::withdraw_termination::note_requester(state, &node, false);
         jobs::put_at_stake(state, context, &node, &proposal.jobs, &proposal.reason);
     }
     Ok(shared::accepted_instance(state, instance.id.as_str()))

@@ -7,10 +7,7 @@ use crate::{
     limits::MAX_REASON_BYTES,
     node::model::Node,
     operation::{
-        apply::{
-            lifecycle::{edit, edit_operation},
-            results,
-        },
+        apply::{lifecycle::edit, results},
         model::Step,
     },
     outcome::Refusal,
@@ -25,23 +22,17 @@ impl FleetState {
     pub fn node_being_terminated(&self, instance: &Instance) -> Option<&std::sync::Arc<Node>> {
         self.node_of_instance(instance.id.as_str()).filter(|node| {
             instance.state == InstanceState::Terminating
+                && instance.is_revocable
                 && !node.is_gone()
-                && node
-                    .operation()
-                    .is_some_and(|one| one.step() == Some(Step::Terminate) && one.is_confirmed)
+                && node.operation().is_some_and(|one| one.step() == Some(Step::Terminate))
         })
     }
 }
 
-/// Notes whether the node's operation has requested the termination, and not an operator. Only such a
-/// request can be withdrawn.
-pub(crate) fn note_requester(state: &mut FleetState, node: &Node, is_operation: bool) {
-    if state.supports(Feature::Effects) {
-        edit_operation(state, node.id.as_str(), |one| {
-            if one.step() == Some(Step::Terminate) {
-                one.is_confirmed = is_operation;
-            }
-        });
+/// Sets [`Instance::is_revocable`].
+pub(crate) fn set_revocable(state: &mut FleetState, instance: &Instance, is_revocable: bool) {
+    if state.supports(Feature::Effects) && instance.is_revocable != is_revocable {
+        state.instances.update(instance.id.as_str(), |record| record.is_revocable = is_revocable);
     }
 }
 
@@ -66,6 +57,7 @@ pub(crate) fn apply(
     context.emit(event.change("state", instance.state, InstanceState::Running));
     state.instances.update(id, |record| {
         record.enter(InstanceState::Running, context.now);
+        record.is_revocable = false;
         (record.failure, record.status_message) = (FailureKind::Unspecified, reason.clone());
     });
     // A machine with quarantined GPUs would be terminated when its agent registers again.
@@ -74,7 +66,6 @@ pub(crate) fn apply(
         state.given_up_gpus.remove(&uuid);
     }
     edit(state, node.id.as_str(), |lifecycle| lifecycle.terminates_if_free = false);
-    note_requester(state, &node, false);
     results::postpone(state, context, &node, &reason, 0);
     Ok(shared::accepted_instance(state, id))
 }

@@ -22,7 +22,7 @@ use crate::{
     },
     incident::apply::repairs,
     instance::{
-        apply::{fail_instance, launch_failures, terminate_instance},
+        apply::{fail_instance, launch_failures, terminate_instance, withdraw_termination},
         model::Instance,
         state::InstanceState,
     },
@@ -218,7 +218,7 @@ fn start(
             })?;
             terminate(state, context, node, &instance, permit);
             jobs::note_termination(state, node, proposal.witness());
-            crate::instance::apply::withdraw_termination::note_requester(state, node, true);
+            withdraw_termination::set_revocable(state, &instance, true);
         }
         Step::HandOver => hand_overs::start(proposal, state, node, permit)?,
         Step::LaunchReplacement

@@ -187,11 +187,15 @@ impl FleetState {
     }
 
     /// Returns whether the agent is a witness now. Even if the pool ignores GPU processes, it runs no
-    /// program beside them.
+    /// program beside them. A machine that has not passed its preflight check is not drained, so its
+    /// agent is asked only before a step that would end a job.
     fn is_agent_asked(&self, node: &Node) -> bool {
         let next = node.operation().and_then(Operation::step);
         self.has_agent_witness(node)
             || (next.is_some_and(Step::needs_idle_gpus) && node.reports_gpu_processes())
+            || (next.is_some_and(Step::ends_work)
+                && self.counts_gpu_processes(node)
+                && !node.is_lost())
     }
 
     /// Returns whether a scale-down may end the node's GPU processes because they have long been idle.
@@ -267,7 +271,11 @@ impl FleetState {
             Some((Occupancy::Busy(jobs(&report.processes)), *at))
         } else if !node.is_fresh(*at, *at, now) {
             unknown(pending)
-        } else if report.error.is_empty() || has_system || self.expects_blind_agent(node) {
+        } else if report.error.is_empty()
+            || has_system
+            || self.is_unused(node)
+            || self.expects_blind_agent(node)
+        {
             Some((Occupancy::Free, *at))
         } else {
             unknown(&format!("the agent cannot list the GPU processes: {}", report.error))

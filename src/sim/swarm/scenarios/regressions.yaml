@@ -3017,3 +3017,57 @@ events: [
   {at: 6513, target: 35, fault: {kind: partition, lasts: 120}},
   {at: 6633, target: 35, fault: {kind: partition, lasts: 2400}},
   ]
+---
+seed: 970001511
+level: 4
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 50, strict_resets: true, ignores_gpu_processes: true, job_gap: 3600, pools: [{min_nodes: 15, nodes: 15, max_nodes: 17, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 678, target: 12, fault: {kind: orphan, has_agent: false}},
+  {at: 688, target: 12, fault: {kind: termination-refusals, lasts: 1800}},
+  {at: 2182, target: 13, command: {kind: pause-fleet, lasts: 2700, expires: false}},
+  ]
+---
+seed: 970007525
+level: 1
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 2, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 1, nodes: 3, max_nodes: 4, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
+events: [
+  {at: 1805, target: 26, command: {kind: drain, lasts: 4800, deadline: 300}},
+  {at: 3736, target: 22, fault: {kind: scheduler-outage, lasts: 960}},
+  {at: 3823, target: 0, command: {kind: raise-level}},
+  {at: 3823, target: 0, command: {kind: raise-level}},
+  {at: 3823, target: 0, command: {kind: raise-level}},
+  {at: 3835, target: 0, fault: {kind: stray-job, lasts: 600, listed_after: null}},
+  ]
+---
+seed: 970009591
+level: 4
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 50, strict_resets: true, job_gap: 600, pools: [{min_nodes: 1, nodes: 30, max_nodes: 30, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 647, target: 1, command: {kind: scheduler-cordon, lasts: 2700, work: driver-upgrade}},
+  {at: 1067, target: 2, fault: {kind: jobs, count: 2}},
+  {at: 1623, target: 33, command: {kind: open-breaker, lasts: 4800}},
+  {at: 2006, target: 35, fault: {kind: xid, code: 79, fixed_by: reboot}},
+  {at: 2010, target: 36, fault: {kind: xid, code: 79, fixed_by: reboot}},
+  {at: 2014, target: 37, fault: {kind: xid, code: 79, fixed_by: reboot}},
+  {at: 2495, target: 10, fault: {kind: stray-job, lasts: null, listed_after: null}},
+  {at: 3506, target: 35, fault: {kind: webhook-outage, lasts: 300}},
+  {at: 6515, target: 0, fault: {kind: termination-refusals, lasts: 1800}},
+  {at: 7070, target: 37, command: {kind: open-breaker, lasts: 4800}},
+  {at: 7070, target: 37, fault: {kind: leader-change}},
+  ]
+---
+seed: 970009857
+level: 4
+duration: 57600
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 50, waiting_agents: true, strict_resets: true, job_gap: 600, pools: [{min_nodes: 0, nodes: 9, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [2, 2], falls_back: false, single_zone: true}}
+events: [
+  {at: 0, target: 0, fault: {kind: jobs, count: 18}},
+  {at: 5030, target: 10, fault: {kind: bad-launches, defect: never-joins, count: 1}},
+  {at: 5785, target: 17, fault: {kind: vanish}},
+  {at: 5789, target: 18, fault: {kind: vanish}},
+  {at: 6553, target: 0, fault: {kind: leader-change}},
+  {at: 6945, target: 17, command: {kind: pause, lasts: 300}},
+  ]
