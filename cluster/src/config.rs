@@ -9,7 +9,7 @@ use crate::{
 /// The maximum number of initial replicas. Higher IDs are reserved for replicas added later.
 pub const MAX_INITIAL_REPLICAS: usize = 9;
 
-/// The minimum snapshot transfer timeout. With less, a large transfer would restart forever.
+/// The minimum snapshot transfer timeout. With less, the receiver could not install a large snapshot.
 const MIN_SNAPSHOT_TRANSFER: Duration = Duration::from_secs(30);
 
 /// The startup configuration of one replica. The configuration is local and is not replicated.
@@ -184,8 +184,8 @@ pub struct Timings {
     /// The maximum random delay before an election. This is also the duration of the leader's
     /// lease.
     pub election_max: Duration,
-    /// The timeout for sending a whole snapshot to a replica. It must be at least 30 s, because a
-    /// large transfer would otherwise restart forever.
+    /// How long the transfer of a snapshot may make no progress before it starts again. It must be
+    /// at least 30 s, because it also covers the installation.
     pub snapshot_transfer: Duration,
     /// How long `bootstrap` waits for all initial replicas to respond before startup fails.
     pub bootstrap_wait: Duration,

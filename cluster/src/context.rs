@@ -95,7 +95,7 @@ pub enum StopReason {
         /// The replica's data directory.
         data_dir: String,
     },
-    /// The replica's storage or state machine failed.
+    /// The replica's storage, its state machine or a background task failed.
     #[error("Raft stopped: {0}")]
     Failed(String),
     /// The replica could not join a group because of a permanent error.

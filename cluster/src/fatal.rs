@@ -1,10 +1,12 @@
 use std::{error::Error, fmt, process, sync::Arc};
 
+use navarch_host::log_queue;
+
 /// The exit code after a fatal fault. A rejected CLI command exits with the same code.
 const FAULT_EXIT_CODE: i32 = 1;
 
-/// The handler for fatal faults, such as a failed write or sync, or an entry that cannot be
-/// applied. In production the process exits. A test may observe the fault instead, and the replica
+/// The handler for fatal faults, such as a failed write or sync, an entry that cannot be
+/// applied, or a background task that panics. In production the process exits. A test may observe the fault instead, and the replica
 /// then acknowledges no more writes.
 #[derive(Clone)]
 pub struct FatalHook(Arc<Hook>);
@@ -16,7 +18,8 @@ impl FatalHook {
     pub fn exit() -> Self {
         Self::new(|fault| {
             tracing::error!(%fault, "replica is stopping after a fatal fault");
-            eprintln!("navarch: fatal: {fault}");
+            log_queue::write(format!("navarch: fatal: {fault}\n"));
+            log_queue::flush();
             process::exit(FAULT_EXIT_CODE);
         })
     }
@@ -27,7 +30,8 @@ impl FatalHook {
     }
 
     /// Reports `fault`. With [`FatalHook::exit`], this call does not return.
-    pub(crate) fn report(&self, fault: &(dyn Error + 'static)) {
+    #[doc(hidden)]
+    pub fn report(&self, fault: &(dyn Error + 'static)) {
         (self.0)(fault);
     }
 }

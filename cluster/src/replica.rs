@@ -11,7 +11,7 @@ use crate::{
     context::{Context, StopReason},
     error::StoreError,
     export::Exporter,
-    health::own_problem,
+    health::{own_problem, unreached_by},
     leader_watch::quorum_acknowledged_within,
     leadership::Leadership,
     levels::{LevelHold, ReplicaBuild, hold_level, query_builds},
@@ -123,6 +123,27 @@ impl Replica {
     /// Sets the certificate load errors that this replica reports to its peers.
     pub fn set_certificate_problems(&self, problems: Vec<String>) {
         *self.inner.context.vitals.certificate_problems() = problems;
+    }
+
+    /// Sets the backup files that this replica reports to its peers.
+    pub fn set_backups(&self, paths: Vec<String>) {
+        *self.inner.context.vitals.backups.lock() = paths;
+    }
+
+    /// Returns what [`Replica::set_backups`] has set.
+    pub fn backups(&self) -> Vec<String> {
+        self.inner.context.vitals.backups.lock().clone()
+    }
+
+    /// Sets or clears a problem that makes this replica unhealthy. As the leader, it then transfers
+    /// leadership.
+    pub fn set_problem(&self, problem: Option<String>) {
+        *self.inner.context.health.outer_problem.lock() = problem;
+    }
+
+    /// Returns the live followers that follower `id` cannot reach. Only the leader knows them.
+    pub fn unreached_by(&self, id: ReplicaId) -> Vec<ReplicaId> {
+        unreached_by(&self.inner.context, id)
     }
 
     /// Returns the recent round-trip time to another replica, if it responds.

@@ -10,7 +10,7 @@ use uuid::Uuid;
 
 use crate::{
     config::ReplicaConfig,
-    directory::{DirectoryLock, Expected, IdentityFile, create_directory},
+    directory::{DirectoryLock, Expected, IdentityFile, LOST_AND_FOUND, create_directory},
     error::StoreError,
     replica_error::StartError,
     snapshot_store::SnapshotStore,
@@ -20,9 +20,6 @@ use crate::{
 
 /// The ID of the single replica in a restored group.
 const FIRST_ID: u64 = 1;
-/// The `lost+found` directory of a new file system. A data directory that contains nothing else
-/// counts as empty.
-const LOST_AND_FOUND: &str = "lost+found";
 
 /// An error from restoring a snapshot into a new group.
 #[derive(Debug, thiserror::Error)]

@@ -10,7 +10,7 @@ use crate::{
     directory::Expected,
     export::Exporter,
     formation::PlanFile,
-    levels::{Build, Levels},
+    levels::{Build, Levels, is_first_build},
     log_store::{SledOptions, StoreHost},
     membership::Membership,
     proposer::Proposer,
@@ -119,12 +119,11 @@ async fn start_here(
         fatal: parts.fatal.clone(),
         syncs: Arc::default(),
     };
-    let is_new = !config.data_dir.join("identity").exists();
     let engine = log_engine(&config.storage);
     let directory = config.data_dir.clone();
     let storage = Storage::open(directory, engine, Expected::default(), store_host.clone()).await?;
     let identity = storage.identity.get();
-    let levels = levels(&config, &parts, is_new);
+    let levels = levels(&config, &parts, identity.cluster_id.is_some());
     let plans = PlanFile::new(&config.data_dir);
     let context = Arc::new(Context::new(ContextParts {
         config,
@@ -147,7 +146,7 @@ async fn start_here(
         invitations,
         inbox,
     );
-    let serving = port.serve(Arc::new(service), context.clock.clone(), context.stop.clone());
+    let serving = port.serve(Arc::new(service), Arc::clone(&context));
     let started = Started {
         storage: storage.clone(),
         port: Mutex::new(Some(context.raft_tasks.spawn("peer port", serving))),
@@ -172,14 +171,17 @@ async fn start_here(
 }
 
 /// Loads the feature level state and records the range of levels that this build supports.
-fn levels(config: &ReplicaConfig, parts: &ReplicaParts, is_new: bool) -> Levels {
+fn levels(config: &ReplicaConfig, parts: &ReplicaParts, has_group: bool) -> Levels {
     let supported = parts.state_machine.supported_feature_level();
-    let build = Build {
+    let mut build = Build {
         version: config.version.clone(),
         lowest_level: parts.state_machine.lowest_feature_level(),
         highest_level: supported.min(config.limits.feature_level),
-        since_ms: if is_new { 0 } else { parts.clock.wall_ms() },
+        since_ms: 0,
     };
+    if !is_first_build(&config.data_dir, &build, has_group) {
+        build.since_ms = parts.clock.wall_ms();
+    }
     Levels::open(&config.data_dir, build)
 }
 

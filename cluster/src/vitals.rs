@@ -23,6 +23,8 @@ pub struct PeerReport {
     pub clock_ahead_ms: i64,
     /// The reasons why the peer cannot load its changed certificate files.
     pub certificate_problems: Vec<String>,
+    /// What the peer has set with [`Replica::set_backups`](crate::Replica::set_backups).
+    pub backups: Vec<String>,
 }
 
 impl PeerReport {
@@ -33,6 +35,7 @@ impl PeerReport {
         Self {
             clock_ahead_ms: hello.wall_clock_ms.wrapping_sub(nearest_ms).cast_signed(),
             certificate_problems: hello.certificate_problems.clone(),
+            backups: hello.backups.clone(),
         }
     }
 }
@@ -48,6 +51,7 @@ pub(crate) struct AllVitals {
     others: Mutex<BTreeMap<u64, Vitals>>,
     round_trips: Mutex<BTreeMap<u64, Vec<Duration>>>,
     certificate_problems: Mutex<Vec<String>>,
+    pub(crate) backups: Mutex<Vec<String>>,
     reports: Mutex<BTreeMap<u64, Option<PeerReport>>>,
 }
 

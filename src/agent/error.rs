@@ -58,7 +58,7 @@ pub enum AgentError {
          stored; restart the agent"
     )]
     EventsNotKept,
-    /// A thread for the GPU driver, the kernel log or the health events could not be started.
-    #[error("cannot start a thread: {0}")]
+    /// A thread or task, such as that for the kernel log, could not be started or has panicked.
+    #[error("a background task failed: {0}")]
     Thread(io::Error),
 }

@@ -1,9 +1,14 @@
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{
+    io,
+    path::PathBuf,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use futures::{FutureExt as _, future::BoxFuture};
 use navarch_client::Client;
 use navarch_fleet::{EVIDENCE_LABEL, GUIDS_LABEL, limits::MAX_LABELS};
-use navarch_host::{Clock, Spawner};
+use navarch_host::{Clock, Spawner, supervise};
 use tokio_util::sync::CancellationToken;
 
 use super::{
@@ -101,15 +106,30 @@ impl Agent {
     /// In-flight calls then have at most 1.5 s to finish.
     ///
     /// # Errors
-    /// Fails if the configuration is invalid, the control plane permanently rejects the node, or
-    /// health events can no longer be stored.
+    /// Fails if the configuration is invalid, the control plane permanently rejects the node,
+    /// health events can no longer be stored, or a background task panics.
     pub async fn run(self, stop: CancellationToken) -> Result<(), AgentError> {
         self.run_boxed(stop).await
     }
 
     /// With a boxed future, the agent is compiled once, instead of in every crate that awaits it.
     fn run_boxed(self, stop: CancellationToken) -> BoxFuture<'static, Result<(), AgentError>> {
-        Box::pin(self.run_loops(stop))
+        Box::pin(self.run_supervised(stop))
+    }
+
+    /// Runs the agent, and stops it if one of its background tasks or threads panics.
+    async fn run_supervised(mut self, stop: CancellationToken) -> Result<(), AgentError> {
+        // Use a child token, so that a terminate command does not cancel the caller's other tasks.
+        let (stop, panicked) = (stop.child_token(), Arc::new(OnceLock::new()));
+        let (stopper, first) = (stop.clone(), Arc::clone(&panicked));
+        self.spawner = supervise(self.spawner, move |panic| {
+            first.get_or_init(|| panic);
+            stopper.cancel();
+        });
+        self.run_loops(stop).await?;
+        panicked
+            .get()
+            .map_or(Ok(()), |panic| Err(AgentError::Thread(io::Error::other(panic.clone()))))
     }
 
     async fn run_loops(self, stop: CancellationToken) -> Result<(), AgentError> {
@@ -125,8 +145,6 @@ impl Agent {
             claim.assign(&self.config.node_id, &boot_id)?;
         }
         let history = CommandHistory::open(claim.as_deref().map(StateDir::path))?;
-        // Use a child token, so that a terminate command does not cancel the caller's other tasks.
-        let stop = stop.child_token();
         if let Some(claim) = &claim {
             let task = stop
                 .clone()

@@ -12,6 +12,8 @@ use navarch_proto::api::{ListReplicasResponse, ReplicaInfo};
 const DEFAULT_CONTACT_LIMIT: Duration = Duration::from_secs(2);
 /// How many committed entries a live replica of those releases may lack.
 const MAX_MISSING_ENTRIES: u64 = 256;
+/// A larger group with a cut link is assumed to tolerate no failure.
+const MAX_ENUMERATED_VOTERS: usize = 12;
 
 /// Returns whether the reporting replica knows this replica's log position. If not, `applied_index`
 /// and `lag` are placeholders and must not be shown.
@@ -123,9 +125,55 @@ impl<'a> Redundancy<'a> {
         Some(self.live()? + others.iter().sum::<usize>())
     }
 
-    /// Returns whether every voter is known to be live.
+    /// Returns whether every voter is known to be live, and reaches the others.
     pub fn is_complete(self) -> bool {
-        self.live() == Some(self.voters())
+        self.live() == Some(self.voters()) && self.cut_links().is_empty()
+    }
+
+    fn live_voters(self) -> Vec<&'a ReplicaInfo> {
+        let is_live = |one: &&ReplicaInfo| one.voter && ReplicaState::of(one) == ReplicaState::Live;
+        self.group.replicas.iter().filter(is_live).collect()
+    }
+
+    /// Returns the names of the pairs of live voters that cannot reach each other.
+    fn cut_links(self) -> Vec<(&'a str, &'a str)> {
+        let live = self.live_voters();
+        let pairs = live.iter().flat_map(|one| live.iter().map(move |other| (*one, *other)));
+        let cut = pairs.filter(|(one, other)| one.id < other.id && !is_linked(one, other));
+        cut.map(|(one, other)| (one.name.as_str(), other.name.as_str())).collect()
+    }
+
+    /// Returns how many of the `live` voters may fail, whichever they are, so that one of the others
+    /// still reaches a majority.
+    fn tolerance(self, live: usize) -> usize {
+        let most = live.saturating_sub(self.needed());
+        if self.cut_links().is_empty() {
+            return most;
+        }
+        // Every set of failures is tried.
+        if live > MAX_ENUMERATED_VOTERS {
+            return 0;
+        }
+        let voters = self.live_voters();
+        let has_leader = |failed: &u32| {
+            let rest = || voters.iter().enumerate().filter(|(bit, _)| failed & (1 << bit) == 0);
+            let votes = |one| rest().filter(|(_, other)| is_linked(one, other)).count();
+            rest().any(|(_, one)| votes(one) >= self.needed())
+        };
+        let fatal = (0..1_u32 << live).filter(|failed| !has_leader(failed));
+        fatal.map(|failed| failed.count_ones().saturating_sub(1) as usize).fold(most, usize::min)
+    }
+
+    /// Returns a clause such as `r2 and r3 cannot reach each other`, if a link is cut.
+    fn link_clause(self) -> Option<String> {
+        match self.cut_links().as_slice() {
+            [] => None,
+            [(one, other)] => Some(format!("{one} and {other} cannot reach each other")),
+            all @ [(one, other), ..] => Some(format!(
+                "{} pairs of replicas, such as {one} and {other}, cannot reach each other",
+                all.len()
+            )),
+        }
     }
 
     /// Returns whether some voter is not live and the group may not survive another failure.
@@ -153,7 +201,7 @@ impl<'a> Redundancy<'a> {
             }
             None if self.group.leader_id == 0 => Outlook::NoLeader,
             Some(live) if self.names(ReplicaState::Unknown).is_empty() => {
-                Outlook::Tolerates(live.saturating_sub(self.needed()))
+                Outlook::Tolerates(self.tolerance(live))
             }
             Some(_) | None => Outlook::Unknown,
         }
@@ -187,7 +235,7 @@ impl<'a> Redundancy<'a> {
     fn conclusion(self) -> String {
         let has_learners = self.voters() < self.group.replicas.len();
         let noun = if has_learners { "voter" } else { "replica" };
-        let further = if self.is_complete() { "" } else { "further " };
+        let further = if self.live() == Some(self.voters()) { "" } else { "further " };
         let reporter = self.name(self.group.answered_by);
         match self.outlook() {
             Outlook::Tolerates(0) => format!("no {further}{noun} may fail"),
@@ -213,6 +261,10 @@ impl<'a> Redundancy<'a> {
     }
 }
 
+fn is_linked(one: &ReplicaInfo, other: &ReplicaInfo) -> bool {
+    !one.cannot_reach.contains(&other.id) && !other.cannot_reach.contains(&one.id)
+}
+
 /// Formats one line, such as `r3 is unreachable; no further replica may fail`.
 impl fmt::Display for Redundancy<'_> {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -220,6 +272,7 @@ impl fmt::Display for Redundancy<'_> {
             self.clause(ReplicaState::Unreachable, "is unreachable", "are unreachable"),
             self.clause(ReplicaState::Unhealthy, "is unhealthy", "are unhealthy"),
             self.clause(ReplicaState::Behind, "is far behind", "are far behind"),
+            self.link_clause(),
             Some(self.conclusion()),
         ];
         formatter.write_str(&clauses.into_iter().flatten().collect::<Vec<_>>().join("; "))
@@ -294,6 +347,23 @@ mod tests {
         let expected =
             "r1 and r2 are unhealthy; no majority is healthy, so writes are slow or fail";
         assert_eq!(with_unhealthy(2), expected);
+    }
+
+    #[test]
+    fn followers_that_cannot_reach_each_other_cannot_replace_the_leader() {
+        let with_cuts = |voters: usize, cuts: &[(usize, u64)]| {
+            let mut group = group(&[LEADER, UP, UP, UP, UP][..voters], &[]);
+            cuts.iter().for_each(|(one, other)| group.replicas[one - 1].cannot_reach.push(*other));
+            line(group)
+        };
+        let one = "r2 and r3 cannot reach each other";
+        assert_eq!(with_cuts(3, &[(3, 2)]), format!("{one}; no replica may fail"));
+        assert_eq!(with_cuts(5, &[(2, 3)]), format!("{one}; 2 replicas may fail"));
+        assert!(with_cuts(5, &[(2, 3), (2, 4)]).ends_with("; one replica may fail"));
+        assert_eq!(
+            with_cuts(5, &[(2, 3), (2, 4), (2, 5), (3, 4), (3, 5), (4, 5)]),
+            "6 pairs of replicas, such as r2 and r3, cannot reach each other; no replica may fail"
+        );
     }
 
     #[test]

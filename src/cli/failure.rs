@@ -1,6 +1,6 @@
 use std::{
     fmt,
-    io::{self, IsTerminal as _, Write as _},
+    io::{self, IsTerminal as _},
     process::ExitCode,
     sync::Arc,
 };
@@ -149,9 +149,7 @@ impl Failure {
         let code = ExitCode::from(self.kind.exit_code());
         if !matches!(self.kind, FailureKind::OutputClosed | FailureKind::Reported(_)) {
             set_error_style(io::stderr().is_terminal());
-            let text = format!("{:?}", miette::Report::new(self));
-            // A write error is ignored, because there is nowhere else to report it.
-            let _ = writeln!(io::stderr(), "{text}");
+            navarch_host::log_queue::write(format!("{:?}\n", miette::Report::new(self)));
         }
         code
     }

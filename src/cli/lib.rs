@@ -78,7 +78,7 @@ use clap::{
     ArgMatches, FromArgMatches as _,
     error::{ContextKind, ContextValue},
 };
-use navarch_host::{Clock, SystemSpawner};
+use navarch_host::{Clock, SystemSpawner, log_queue};
 use tokio::runtime::{self, Runtime};
 
 use self::{
@@ -100,7 +100,21 @@ const SERVING_LEVEL: &str = "info,openraft=error,kube_client=off,kube_runtime=of
 pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
     // The work is done in a non-generic function, so that it is not compiled again in every crate
     // that calls the generic `main`.
-    run_arguments(&arguments.into_iter().collect::<Vec<_>>())
+    run_and_flush(&arguments.into_iter().collect::<Vec<_>>())
+}
+
+fn run_and_flush(arguments: &[OsString]) -> ExitCode {
+    /// Writes the last log lines, also after a panic.
+    struct Flush;
+
+    impl Drop for Flush {
+        fn drop(&mut self) {
+            log_queue::flush();
+        }
+    }
+
+    let _flush = Flush;
+    run_arguments(arguments)
 }
 
 fn run_arguments(arguments: &[OsString]) -> ExitCode {
@@ -151,6 +165,9 @@ fn prepare(global: &GlobalArguments, command: &Command) -> Result<(Settings, Run
     let level = global.log_level.as_deref().unwrap_or(default_level);
     telemetry::start(level, global.log_format)
         .map_err(|error| Failure::usage(error.to_string()))?;
+    if command.serves() {
+        telemetry::write_in_background(global.log_format);
+    }
     let file = match command.offline() {
         true => ContextFile::default(),
         false => ContextFile::load()?.select(global.context.as_deref())?,

@@ -1,7 +1,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use navarch_server::Options;
+use navarch_server::{Options, Server};
 use rustix::{fs::Mode, process::umask};
 
 use super::{
@@ -30,6 +30,7 @@ pub(crate) struct ServerArguments {
 
 impl ServerArguments {
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
+        let mut hangups = signals::survive_hangups()?;
         // Transparent huge pages are disabled, because they round up each thread's heap, which
         // costs an idle replica 50 MB. Setting `MIMALLOC_ALLOW_THP` overrides this.
         if std::env::var_os("MIMALLOC_ALLOW_THP").is_none()
@@ -46,8 +47,15 @@ impl ServerArguments {
         self.parent.watch(&stop, invocation)?;
         options.data_dir = self.data_dir;
         options.bootstrap = self.bootstrap;
-        navarch_server::run(options, stop)
-            .await
-            .map_err(|error| Failure::refused(format!("this replica cannot continue: {error}")))
+        let failed = |error| Failure::refused(format!("this replica cannot continue: {error}"));
+        let server = Server::start(options).await.map_err(failed)?;
+        let reloader = server.reloader();
+        invocation.spawner.spawn("hangups", async move {
+            while hangups.recv().await.is_some() {
+                tracing::info!("SIGHUP: reloading the certificates; other changes need a restart");
+                reloader.notify_one();
+            }
+        });
+        server.serve(stop).await.map_err(failed)
     }
 }

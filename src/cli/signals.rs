@@ -6,8 +6,9 @@ use std::{
 };
 
 use clap::Args;
-use navarch_host::Spawner;
-use tokio::signal::unix::{SignalKind, signal};
+use navarch_host::{Spawner, log_queue};
+use rustix::process::Signal as Number;
+use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
 use super::{failure::Failure, invocation::Invocation};
@@ -18,10 +19,6 @@ const ORPHAN_GRACE: Duration = Duration::from_secs(15);
 /// Returns a token that is canceled on SIGINT or SIGTERM. A second signal exits the process
 /// immediately.
 pub(crate) fn stop_on_signal(spawner: &Arc<dyn Spawner>) -> Result<CancellationToken, Failure> {
-    let listen = |kind| {
-        signal(kind)
-            .map_err(|error| Failure::refused(format!("cannot install signal handlers: {error}")))
-    };
     let mut interrupt = listen(SignalKind::interrupt())?;
     let mut terminate = listen(SignalKind::terminate())?;
     let stop = CancellationToken::new();
@@ -34,12 +31,31 @@ pub(crate) fn stop_on_signal(spawner: &Arc<dyn Spawner>) -> Result<CancellationT
             }
             if signals > 0 {
                 // Shells report exit code 130 for a process that was killed by SIGINT.
-                process::exit(130);
+                exit(130);
             }
             stopper.cancel();
         }
     });
     Ok(stop)
+}
+
+/// Keeps SIGHUP from ending a replica or an agent, and returns a stream of those signals. A log file
+/// that reaches `ulimit -f` then also gives an error instead of ending the process.
+pub(crate) fn survive_hangups() -> Result<Signal, Failure> {
+    // A handler stays installed after its stream is dropped.
+    drop(listen(SignalKind::from_raw(Number::XFSZ.as_raw()))?);
+    listen(SignalKind::hangup())
+}
+
+fn listen(kind: SignalKind) -> Result<Signal, Failure> {
+    signal(kind)
+        .map_err(|error| Failure::refused(format!("cannot install signal handlers: {error}")))
+}
+
+/// Writes the last log lines, and ends the process.
+pub(crate) fn exit(code: i32) -> ! {
+    log_queue::flush();
+    process::exit(code)
 }
 
 /// The flag that makes a child process exit with its parent.
@@ -79,7 +95,7 @@ impl ParentArguments {
             orphaned.cancelled().await;
             stop.cancel();
             clock.sleep(ORPHAN_GRACE).await;
-            process::exit(1);
+            exit(1);
         });
         Ok(())
     }

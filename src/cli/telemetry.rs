@@ -1,8 +1,16 @@
 //! Logging setup. Logs always go to stderr, because stdout is reserved for data.
 
-use std::io::{self, IsTerminal as _};
+use std::{
+    backtrace::{Backtrace, BacktraceStatus},
+    io::{self, IsTerminal as _},
+    panic, thread,
+};
 
 use clap::ValueEnum;
+use navarch_fleet::LogTime;
+use navarch_host::{Clock, log_queue};
+use navarch_util::counted;
+use serde_json::json;
 use tracing_subscriber::{EnvFilter, fmt};
 
 use crate::output::LogWriter;
@@ -47,12 +55,39 @@ pub fn start(level: &str, format: LogFormat) -> Result<(), FilterError> {
         .with_env_filter(filter)
         .with_writer(move || LogWriter { has_color: color })
         .with_ansi(color);
+    // The library would report its own errors with `eprintln!`, which can panic.
+    let builder = builder.log_internal_errors(false);
     // The only possible error is that logging is already initialized, which is harmless.
     let _ = match format {
         LogFormat::Text => builder.try_init(),
         LogFormat::Json => builder.json().flatten_event(true).try_init(),
     };
     Ok(())
+}
+
+/// Makes a long-running process write its log lines and panics on a separate thread. It must then call
+/// `log_queue::flush` before it exits.
+pub(crate) fn write_in_background(format: LogFormat) {
+    let notice = move |count: u64| {
+        let time = LogTime::from_ms(Clock::system().wall_ms()).to_timestamp().to_string();
+        let text = format!("{} could not be written", counted(count, "log line"));
+        match format {
+            LogFormat::Text => format!("{time}  WARN navarch: {text}\n"),
+            LogFormat::Json => {
+                let line = json!({"timestamp": time, "level": "WARN", "message": text, "target": "navarch"});
+                format!("{line}\n")
+            }
+        }
+    };
+    if let Err(error) = log_queue::start(notice) {
+        return tracing::warn!(%error, "cannot start the thread that writes the log");
+    }
+    panic::set_hook(Box::new(|panic| {
+        let (thread, trace) = (thread::current(), Backtrace::capture());
+        let is_captured = trace.status() == BacktraceStatus::Captured;
+        let trace = if is_captured { format!("\n{trace}") } else { String::new() };
+        crate::output::message(&format!("thread '{}' {panic}{trace}", thread.name().unwrap_or("")));
+    }));
 }
 
 #[cfg(test)]

@@ -79,6 +79,7 @@ impl Replica {
     /// Records a failed attempt, which starts the replica's cooldown.
     pub(super) fn failed(&self, now: Instant) {
         self.health.failed(now);
+        self.slots.iter().for_each(Slot::avoid_peer);
     }
 }
 

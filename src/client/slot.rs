@@ -1,11 +1,12 @@
 use std::{
     io,
+    net::IpAddr,
     sync::{Arc, MutexGuard},
     time::Duration,
 };
 
 use futures::{FutureExt as _, future::Shared};
-use navarch_host::{ClientKind, Clock, Mutex, Network, Spawner};
+use navarch_host::{ClientKind, Clock, Mutex, Network, Spawner, Stream};
 use rustls::{AlertDescription, InvalidMessage, pki_types::ServerName};
 use tokio::sync::oneshot;
 use tokio_rustls::TlsConnector;
@@ -17,6 +18,9 @@ use super::{
     error::TryError,
     tls::ClientTls,
 };
+
+/// How many failed addresses of a name are remembered.
+const MAX_AVOIDED: usize = 16;
 
 /// The settings and resources for connecting to replicas.
 pub(super) struct Dialler {
@@ -43,6 +47,12 @@ struct State {
     /// Number of consecutive connections that were abandoned before their first ping was
     /// acknowledged.
     early_closes: u32,
+    /// The address of the connection or handshake, if the replica's name has several.
+    peer: Option<IpAddr>,
+    /// The addresses of the name at which calls have failed, oldest first.
+    avoided: Vec<IpAddr>,
+    /// The number of the latest dial. An earlier one may still be running.
+    dials: u64,
 }
 
 impl State {
@@ -78,8 +88,10 @@ impl Slot {
                     let idle_limit = dialler.balance.idle_limit();
                     let keepalive =
                         Keepalive { idle_limit, ..state.next_keepalive(dialler.keepalive) };
-                    let dial =
-                        self.start_dial(address.clone(), Arc::clone(dialler), keepalive, kind);
+                    state.dials += 1;
+                    state.peer = None;
+                    let (address, dialler) = (address.clone(), Arc::clone(dialler));
+                    let dial = self.start_dial(address, dialler, keepalive, kind, state.dials);
                     state.dial.insert(dial).clone()
                 }
             }
@@ -98,16 +110,28 @@ impl Slot {
         dialler: Arc<Dialler>,
         keepalive: Keepalive,
         kind: ClientKind,
+        number: u64,
     ) -> Dial {
         let (sender, receiver) = oneshot::channel();
         let (slot, spawner) = (self.clone(), Arc::clone(&dialler.spawner));
         spawner.spawn("client dial", async move {
             let limit = dialler.connect_timeout + dialler.balance.handshake_grace();
-            let dialled =
-                dialler.clock.timeout(limit, dial(&address, &dialler, keepalive, kind)).await;
+            let mut peer = None;
+            let dial = async {
+                let stream;
+                (stream, peer) = slot.connect(&address, &dialler, number).await?;
+                handshake(stream, &address, &dialler, keepalive, kind).await
+            };
+            let dialled = dialler.clock.timeout(limit, dial).await;
             let result = dialled.unwrap_or_else(|_| Err(timed_out(limit)));
             let mut state = slot.state();
-            (state.connection, state.dial) = (result.as_ref().ok().cloned(), None);
+            if state.dials == number {
+                state.dial = None;
+            }
+            // Under load, a handshake that was given up may be the only one that finishes.
+            if let (Ok(connection), None) = (&result, &state.connection) {
+                (state.connection, state.peer) = (Some(connection.clone()), peer);
+            }
             drop(state);
             // Keep the new connection for the next call, even if all calls that waited for it have
             // timed out.
@@ -116,8 +140,42 @@ impl Slot {
         receiver.shared()
     }
 
+    /// Opens the TCP connection of dial `number`.
+    async fn connect(
+        &self,
+        address: &Address,
+        dialler: &Dialler,
+        number: u64,
+    ) -> Result<(Stream, Option<IpAddr>), TryError> {
+        let (port, limit) = (address.authority.port_u16(), dialler.connect_timeout);
+        let avoided = self.state().avoided.clone();
+        let connecting =
+            dialler.network.connect_avoiding(address.host(), port.unwrap_or_default(), avoided);
+        let connected = dialler.clock.timeout(limit, connecting).await;
+        let (stream, peer) = connected.map_err(|_| timed_out(limit))??;
+        let mut state = self.state();
+        if state.dials == number && state.connection.is_none() {
+            state.peer = peer;
+        }
+        Ok((stream, peer))
+    }
+
+    /// Makes the next call try another address, if the replica's name has one. The replica at this
+    /// address may accept connections although it is frozen, or cut off from its group.
+    pub(super) fn avoid_peer(&self) {
+        let mut state = self.state();
+        let Some(peer) = state.peer.take() else { return };
+        state.avoided.retain(|other| *other != peer);
+        if state.avoided.len() == MAX_AVOIDED {
+            state.avoided.remove(0);
+        }
+        state.avoided.push(peer);
+        (state.connection, state.dial) = (None, None);
+    }
+
     pub(super) fn disconnect(&self) {
-        self.state().connection = None;
+        let mut state = self.state();
+        (state.connection, state.peer, state.avoided) = (None, None, Vec::new());
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -125,16 +183,14 @@ impl Slot {
     }
 }
 
-async fn dial(
+async fn handshake(
+    stream: Stream,
     address: &Address,
     dialler: &Dialler,
     keepalive: Keepalive,
     kind: ClientKind,
 ) -> Result<Connection, TryError> {
-    let port = address.authority.port_u16().unwrap_or_default();
-    let (clock, limit) = (dialler.clock.clone(), dialler.connect_timeout);
-    let connected = clock.timeout(limit, dialler.network.connect(address.host(), port)).await;
-    let stream = connected.map_err(|_| timed_out(limit))??;
+    let clock = dialler.clock.clone();
     let opened = match &dialler.tls {
         Some(config) if address.tls => {
             let name = ServerName::try_from(address.host().to_owned()).map_err(io::Error::other)?;

@@ -58,6 +58,7 @@ pub use self::compat::deprecated::{Build, BuildChannels};
 #[doc(hidden)]
 pub use self::{
     alert::alert_sender::{AlertSender, BuildWebhook},
+    instance::launch::earlier_cluster::{EarlierBackup, FindEarlierBackup},
     notify::notifiers::BuildScheduler,
     ssh::access::SshAccess,
 };

@@ -5,7 +5,13 @@ use navarch_proto::api::FleetEvent;
 
 use crate::limits::{MAX_EVENT_BYTES, MAX_EVENTS};
 
-/// The event log: recent fleet events, in order and without gaps. The oldest are evicted first.
+/// How many event indexes a restore skips for each second since its snapshot. No group sustains that.
+const SKIPPED_PER_SECOND: u64 = 10_000;
+/// A restore skips at least this many indexes, and continues after a multiple of it.
+const SKIPPED_UNIT: u64 = 1_000_000;
+
+/// The event log: recent fleet events, in order. The oldest are evicted first. Their indexes are
+/// consecutive, except that a restore skips those that the lost group may have used.
 #[derive(Clone, Debug)]
 pub(crate) struct Journal {
     events: Vector<Arc<FleetEvent>>,
@@ -30,7 +36,38 @@ impl Journal {
 
     /// Returns the index of the oldest retained event, or the next index if the log is empty.
     pub(crate) fn first_index(&self) -> u64 {
-        self.next_index.saturating_sub(self.events.len() as u64)
+        self.events.front().map_or(self.next_index, |event| event.index)
+    }
+
+    /// Skips the indexes that a lost group may have used in `seconds`, so that none is used twice.
+    pub(crate) fn skip_lost_indexes(&mut self, seconds: u64) {
+        let used = self.next_index + seconds.min(u32::MAX.into()) * SKIPPED_PER_SECOND;
+        self.next_index = (used + SKIPPED_UNIT).next_multiple_of(SKIPPED_UNIT) + 1;
+    }
+
+    /// Returns the position of the first event after `index`.
+    fn position_after(&self, index: u64) -> usize {
+        let later = self.next_index.saturating_sub(index.saturating_add(1));
+        let start = self.events.len().saturating_sub(usize::try_from(later).unwrap_or(usize::MAX));
+        // Counting back is exact unless it crosses a restore.
+        if self.events.get(start).is_none_or(|event| event.index > index) {
+            return start;
+        }
+        let found = self.events.binary_search_by(|event| event.index.cmp(&index));
+        found.map_or_else(|position| position, |position| position + 1)
+    }
+
+    /// Returns whether a restore has skipped `index`.
+    pub(crate) fn is_skipped(&self, index: u64) -> bool {
+        let position = self.position_after(index);
+        let before = position.checked_sub(1).and_then(|position| self.events.get(position));
+        position < self.events.len() && before.is_some_and(|event| event.index != index)
+    }
+
+    /// Returns the index after which the newest `count` events follow.
+    pub(crate) fn before_newest(&self, count: usize) -> u64 {
+        let position = self.events.len().checked_sub(count.saturating_add(1));
+        position.and_then(|position| self.events.get(position)).map_or(0, |event| event.index)
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Arc<FleetEvent>> {
@@ -43,8 +80,7 @@ impl Journal {
 
     /// Returns up to `limit` retained events after `index`.
     pub(crate) fn since(&self, index: u64, limit: usize) -> impl Iterator<Item = &Arc<FleetEvent>> {
-        let skipped = index.saturating_add(1).saturating_sub(self.first_index());
-        let start = usize::try_from(skipped).unwrap_or(usize::MAX).min(self.events.len());
+        let start = self.position_after(index);
         let end = start.saturating_add(limit).min(self.events.len());
         self.events.focus().narrow(start..end).into_iter()
     }
@@ -109,6 +145,23 @@ mod tests {
         assert_eq!(indexes(journal.since(1, 2)), [2, 3]);
         assert_eq!(indexes(journal.since(5, 9)), [0; 0]);
         assert_eq!(indexes(journal.since(u64::MAX, 9)), [0; 0]);
+    }
+
+    #[test]
+    fn restore_uses_no_index_of_the_lost_group() {
+        let mut journal = Journal::default();
+        (0..3).for_each(|_| drop(journal.append(event(0))));
+        journal.skip_lost_indexes(3_600);
+        (0..2).for_each(|_| drop(journal.append(event(0))));
+        let new = [38_000_001, 38_000_002];
+        assert_eq!(indexes(journal.since(2, 2)), [3, new[0]]);
+        for index in [3, 4, 38_000_000] {
+            assert_eq!(indexes(journal.since(index, 9)), new);
+        }
+        let asked = [0, 3, 4, 38_000_000, new[0], new[1], u64::MAX];
+        let skipped: Vec<_> = asked.into_iter().filter(|one| journal.is_skipped(*one)).collect();
+        assert_eq!(skipped, [4, 38_000_000]);
+        assert_eq!((journal.first_index(), journal.before_newest(3)), (1, 2));
     }
 
     #[test]

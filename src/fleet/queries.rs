@@ -32,6 +32,18 @@ impl FleetState {
         self.journal.first_index()
     }
 
+    /// Returns whether only a group from before a restore can have had an event with this index.
+    #[doc(hidden)]
+    pub fn is_lost_event_index(&self, index: u64) -> bool {
+        self.journal.is_skipped(index)
+    }
+
+    /// Returns the index after which the newest `count` events follow.
+    #[doc(hidden)]
+    pub fn event_index_before_newest(&self, count: usize) -> u64 {
+        self.journal.before_newest(count)
+    }
+
     /// Returns the index of the last event delivered to all observers, or 0 if there never was an
     /// observer.
     pub fn observed_event_index(&self) -> u64 {

@@ -5,6 +5,8 @@
 //! | [`Clock`] | reading time and sleeping; [`FakeClock`] is advanced manually |
 //! | [`SharedRng`] | randomness, reproducible with a seed |
 //! | [`Spawner`] | starting tasks, threads and runtimes |
+//! | `supervise` | noticing a task or thread that panics |
+//! | `log_queue` | writing log lines without blocking |
 //! | [`Network`] | listening and connecting |
 //! | [`Environment`] | reading environment variables, which may be secrets |
 //! | `FileLimit` | reading files that a user names, up to a size limit |
@@ -24,9 +26,12 @@ mod environment;
 mod fake_clock;
 mod file_limit;
 mod guard;
+mod happy_eyeballs;
 mod hex;
 mod instant;
 mod lock;
+#[doc(hidden)]
+pub mod log_queue;
 mod network;
 mod open_files;
 mod plain_text;
@@ -35,6 +40,7 @@ mod program;
 mod resolver;
 mod shared_rng;
 mod spawner;
+mod supervisor;
 mod unvectored;
 
 pub use clock::{Clock, Elapsed};
@@ -53,9 +59,16 @@ pub use unvectored::Unvectored;
 
 #[doc(hidden)]
 pub use self::{
-    client_kind::ClientKind, environment::TOKEN_VARIABLES, file_limit::FileLimit, hex::hex,
-    lock::Mutex, open_files::raise_open_files, plain_text::plain_text,
+    client_kind::ClientKind,
+    environment::TOKEN_VARIABLES,
+    file_limit::FileLimit,
+    hex::hex,
+    lock::Mutex,
+    network::listen_addresses,
+    open_files::{open_files_limit, raise_open_files},
+    plain_text::plain_text,
     program::run_observed_program,
+    supervisor::{TaskPanic, supervise},
 };
 
 #[allow(deprecated, reason = "re-exports of deprecated aliases")]

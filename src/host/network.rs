@@ -1,19 +1,23 @@
 use std::{
     fmt,
     io::{self, IoSlice},
-    net::SocketAddr,
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
     pin::Pin,
     sync::Arc,
     task::{Context, Poll},
 };
 
-use futures::future::BoxFuture;
+use futures::{TryFutureExt as _, future::BoxFuture};
+use socket2::SockRef;
 use tokio::{
     io::{AsyncRead, AsyncWrite, ReadBuf},
     net::{TcpListener, TcpSocket, TcpStream, lookup_host},
 };
 
-use crate::resolver::{is_resolving, resolve};
+use crate::{
+    Clock, happy_eyeballs,
+    resolver::{is_resolving, resolve},
+};
 
 /// The listen backlog. It is large enough for a whole fleet reconnecting after a failover.
 const BACKLOG: u32 = 4_096;
@@ -27,6 +31,18 @@ pub trait Network: fmt::Debug + Send + Sync + 'static {
     /// that does not resolve is [`io::ErrorKind::NotFound`].
     fn connect(&self, host: &str, port: u16) -> BoxFuture<'static, io::Result<Stream>>;
 
+    /// Like [`Network::connect`], but tries the `avoided` addresses of a name last. Also returns the
+    /// address that answered, if the name has others.
+    #[doc(hidden)]
+    fn connect_avoiding(
+        &self,
+        host: &str,
+        port: u16,
+        _avoided: Vec<IpAddr>,
+    ) -> BoxFuture<'static, io::Result<(Stream, Option<IpAddr>)>> {
+        Box::pin(self.connect(host, port).map_ok(|stream| (stream, None)))
+    }
+
     /// Returns whether connections to `host` are waiting for DNS.
     fn is_resolving(&self, _host: &str) -> bool {
         false
@@ -34,21 +50,38 @@ pub trait Network: fmt::Debug + Send + Sync + 'static {
 }
 
 impl dyn Network {
-    /// Resolves `name` (`HOST:PORT`) and listens on the first address that can be bound.
+    /// Resolves `name` (`HOST:PORT`, or `:PORT` for all interfaces in both address families) and
+    /// listens on the first address that can be bound.
     ///
     /// # Errors
     ///
     /// Fails if the name does not resolve, or returns the last address's bind error.
     pub async fn listen_at(&self, name: &str) -> io::Result<ServerSocket> {
         let mut failure = io::Error::from(io::ErrorKind::AddrNotAvailable);
-        for address in lookup_host(name).await? {
+        for address in listen_addresses(name).await? {
             match self.listen(address).await {
                 Ok(port) => return Ok(port),
+                Err(error) if error.kind() == io::ErrorKind::AddrInUse => return Err(error),
                 Err(error) => failure = error,
             }
         }
         Err(failure)
     }
+}
+
+/// Resolves `HOST:PORT` or `:PORT` to the addresses to listen on, in the order in which to try them.
+///
+/// # Errors
+///
+/// Fails if the port is invalid or the name does not resolve.
+#[doc(hidden)]
+pub async fn listen_addresses(name: &str) -> io::Result<Vec<SocketAddr>> {
+    let Some(port) = name.strip_prefix(':').filter(|rest| !rest.contains(':')) else {
+        return Ok(lookup_host(name).await?.collect());
+    };
+    let port = port.parse().map_err(|error| io::Error::new(io::ErrorKind::InvalidInput, error))?;
+    // The IPv6 wildcard also accepts IPv4. The IPv4 wildcard is for machines without IPv6.
+    Ok(vec![(Ipv6Addr::UNSPECIFIED, port).into(), (Ipv4Addr::UNSPECIFIED, port).into()])
 }
 
 /// A byte stream of a custom network, such as a simulated one.
@@ -226,8 +259,26 @@ impl Network for SystemNetwork {
     }
 
     fn connect(&self, host: &str, port: u16) -> BoxFuture<'static, io::Result<Stream>> {
+        Box::pin(self.connect_avoiding(host, port, Vec::new()).map_ok(|(stream, _)| stream))
+    }
+
+    fn connect_avoiding(
+        &self,
+        host: &str,
+        port: u16,
+        avoided: Vec<IpAddr>,
+    ) -> BoxFuture<'static, io::Result<(Stream, Option<IpAddr>)>> {
         let addresses = resolve(host.to_owned(), port);
-        Box::pin(async move { TcpStream::connect(&*addresses.await?).await.map(Stream::tcp) })
+        Box::pin(async move {
+            let mut addresses = addresses.await?;
+            happy_eyeballs::sort(&mut addresses, &avoided);
+            let has_others = addresses.len() > 1;
+            let attempt = |address: SocketAddr| {
+                let ip = has_others.then(|| address.ip());
+                TcpStream::connect(address).map_ok(move |stream| (Stream::tcp(stream), ip))
+            };
+            happy_eyeballs::connect(&Clock::system(), addresses, attempt).await
+        })
     }
 
     fn is_resolving(&self, host: &str) -> bool {
@@ -239,6 +290,10 @@ fn open(address: SocketAddr) -> io::Result<TcpListener> {
     let socket = if address.is_ipv6() { TcpSocket::new_v6()? } else { TcpSocket::new_v4()? };
     // `SO_REUSEADDR` lets a restarted process bind its port immediately.
     socket.set_reuseaddr(true)?;
+    if address.is_ipv6() {
+        // The default depends on the setting net.ipv6.bindv6only; see ipv6(7).
+        SockRef::from(&socket).set_only_v6(false)?;
+    }
     socket.bind(address)?;
     socket.listen(BACKLOG)
 }

@@ -14,3 +14,9 @@ pub fn raise_open_files() -> io::Result<()> {
     }
     Ok(())
 }
+
+/// Returns the current limit of open files, which `prlimit` can change at any time.
+pub fn open_files_limit() -> usize {
+    let files = getrlimit(Resource::Nofile).current;
+    files.and_then(|files| files.try_into().ok()).unwrap_or(usize::MAX)
+}

@@ -1,4 +1,11 @@
-use std::{convert::Infallible, future::Future, io, sync::Arc, thread};
+use std::{
+    convert::Infallible,
+    future::Future,
+    io,
+    panic::{self, AssertUnwindSafe},
+    sync::Arc,
+    thread,
+};
 
 use futures::future::BoxFuture;
 use tokio::{
@@ -12,6 +19,13 @@ use tokio::{
 pub trait Spawner: Send + Sync + 'static {
     /// Starts `task` on this spawner's runtime.
     fn spawn_boxed(&self, name: &'static str, task: BoxFuture<'static, ()>) -> TaskHandle;
+
+    /// Starts a task that serves one connection or call. Its panic ends only that task, even under a
+    /// supervisor, so that no request can stop the process.
+    #[doc(hidden)]
+    fn spawn_request_boxed(&self, name: &'static str, task: BoxFuture<'static, ()>) -> TaskHandle {
+        self.spawn_boxed(name, task)
+    }
 
     /// Runs `body`, which may block, away from the runtime's workers.
     fn thread(&self, name: &str, body: Box<dyn FnOnce() + Send>) -> io::Result<()>;
@@ -43,9 +57,17 @@ impl dyn Spawner {
     ) -> TaskHandle {
         self.spawn_boxed(name, Box::pin(task))
     }
-}
 
-impl dyn Spawner {
+    /// See [`Spawner::spawn_request_boxed`].
+    #[doc(hidden)]
+    pub fn spawn_request(
+        &self,
+        name: &'static str,
+        task: impl Future<Output = ()> + Send + 'static,
+    ) -> TaskHandle {
+        self.spawn_request_boxed(name, Box::pin(task))
+    }
+
     /// Runs blocking `body` on a new thread. The receiver yields its result, or an error if it
     /// panicked.
     ///
@@ -59,8 +81,11 @@ impl dyn Spawner {
     ) -> io::Result<oneshot::Receiver<T>> {
         let (sender, made) = oneshot::channel();
         let body = move || {
-            // The send fails harmlessly if the receiver was dropped.
-            let _ = sender.send(body());
+            // The receiver learns of a panic, so a supervisor need not.
+            if let Ok(result) = panic::catch_unwind(AssertUnwindSafe(body)) {
+                // The send fails harmlessly if the receiver was dropped.
+                let _ = sender.send(result);
+            }
         };
         self.thread(name, Box::new(body))?;
         Ok(made)

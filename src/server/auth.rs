@@ -32,6 +32,7 @@ pub(super) fn gate(
     let certificates = [
         replica.public_tls.as_ref().map(|files| ("api", files.cert.clone())),
         replica.tls.as_ref().map(|files| ("peer", files.cert.clone())),
+        replica.tls.as_ref().map(|files| ("peer", files.ca.clone())),
     ];
     api.set_security_settings(SecuritySettings {
         open: gate.is_open(),

@@ -2,6 +2,7 @@ use std::{path::absolute, sync::Arc};
 
 use navarch_cluster::Replica;
 use navarch_config::BackupConfig;
+use navarch_controllers::{EarlierBackup, FindEarlierBackup};
 use navarch_store::{
     FleetStore,
     backup::{BackupDirectory, BackupParts, Backups, Outcomes, Owner, find_program},
@@ -25,7 +26,7 @@ pub(super) fn add(
         return controllers;
     };
     let name = options.config.replica.name.clone();
-    prepare(&config, &name, host, &outcomes);
+    prepare(&config, replica, &name, host, &outcomes);
     let (replica, store, spawner) = (replica.clone(), store.clone(), Arc::clone(&host.spawner));
     Arc::new(move || {
         // Controllers are built only after this replica becomes the leader, so the group id is
@@ -60,15 +61,39 @@ fn with_absolute_paths(mut config: BackupConfig) -> BackupConfig {
     config
 }
 
-fn prepare(config: &BackupConfig, replica: &str, host: &Host, outcomes: &Outcomes) {
-    let (directory, replica) = (BackupDirectory::new(config), replica.to_owned());
+/// Returns a search of the backups that the replicas had when they started.
+pub(super) fn earlier_backup(replica: Replica, cluster_id: &str) -> FindEarlierBackup {
+    let owner = Owner::new("", cluster_id);
+    Arc::new(move || {
+        let status = replica.status();
+        let (mut all, mut is_complete) = (Vec::new(), true);
+        for member in status.replicas {
+            let paths = match Some(member.id) == status.local {
+                true => Some(replica.backups()),
+                false => replica.peer_report(member.id).map(|report| report.backups),
+            };
+            is_complete &= paths.is_some();
+            all.extend(paths.into_iter().flatten().map(|path| (member.name.clone(), path)));
+        }
+        let has_own = all.iter().any(|(_, path)| owner.has_backup(path));
+        // The names of backups sort by time.
+        let newest =
+            all.into_iter().max_by_key(|(_, path)| path.rsplit('/').next().map(str::to_owned));
+        EarlierBackup { found: newest.filter(|_| !has_own), is_complete }
+    })
+}
+
+fn prepare(config: &BackupConfig, replica: &Replica, name: &str, host: &Host, outcomes: &Outcomes) {
+    let (directory, replica, name) =
+        (BackupDirectory::new(config), replica.clone(), name.to_owned());
     let program = config.command.first().cloned();
     // Holding the backup semaphore's permit makes the first backup wait until the backup directory
     // is prepared.
     let permit = Arc::clone(&outcomes.turns).try_acquire_owned();
     let prepare = move || {
         let _permit = permit;
-        if let Err(error) = directory.prepare(&replica) {
+        replica.set_backups(directory.newest_of_each_cluster());
+        if let Err(error) = directory.prepare(&name) {
             tracing::warn!(%error, "cannot prepare the backup directory, so this replica cannot save backups");
         }
         if let Some(program) = program

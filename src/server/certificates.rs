@@ -5,6 +5,7 @@ use navarch_cluster::Replica;
 use navarch_config::ReplicaConfig;
 use navarch_connect::listener::{PublicCertificate, TlsError};
 use navarch_host::Clock;
+use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 /// The interval between checks for changed certificate files.
@@ -27,12 +28,18 @@ impl Certificates {
         Ok(Self { public: public.transpose()?.map(Arc::new), ..Self::default() })
     }
 
-    /// Reloads changed certificate files until `stop` is canceled. Invalid files are reported, and
-    /// the previous certificate stays in use.
-    pub(super) async fn follow(self, replica: Replica, timers: Clock, stop: CancellationToken) {
+    /// Reloads changed certificate files periodically and on `reload`, until `stop` is canceled.
+    /// Invalid files are reported, and the previous certificate stays in use.
+    pub(super) async fn follow(
+        self,
+        replica: Replica,
+        timers: Clock,
+        reload: Arc<Notify>,
+        stop: CancellationToken,
+    ) {
         let follow = async {
             loop {
-                timers.sleep(RELOAD_INTERVAL).await;
+                let _ = timers.timeout(RELOAD_INTERVAL, reload.notified()).await;
                 if let Some(public) = &self.public {
                     self.note("server.tls", public.reload().map_err(|error| error.to_string()));
                 }

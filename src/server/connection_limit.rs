@@ -1,7 +1,7 @@
 //! The limit on client connections to a replica.
 
+use navarch_host::open_files_limit;
 use navarch_store::FleetStore;
-use rustix::process::{Resource, getrlimit};
 
 /// File descriptors reserved for the log, snapshots, peers, providers and SSH.
 const RESERVED_FILES: usize = 1_000;
@@ -9,10 +9,7 @@ const RESERVED_FILES: usize = 1_000;
 /// Returns a function that computes the current connection limit. It rereads the limit of open
 /// files on each call, so `prlimit` works without a restart.
 pub(super) fn of_fleet(store: FleetStore, spare: usize) -> impl Fn() -> usize {
-    move || {
-        let files = getrlimit(Resource::Nofile).current.and_then(|files| files.try_into().ok());
-        limit(store.view().fleet.node_count(), spare, files.unwrap_or(usize::MAX))
-    }
+    move || limit(store.view().fleet.node_count(), spare, open_files_limit())
 }
 
 /// Allows one connection per node, because all agents may fail over to one replica, plus `spare`

@@ -67,7 +67,9 @@ pub(super) fn make(
             let group_id = replica.status().cluster_id.unwrap_or_default();
             let cluster_id = store.view().fleet.cluster_id(&group_id).to_owned();
             let build = providers::build(context, rules.clone());
-            let providers = Providers::built_by(build, cluster_id, clock.clone());
+            let earlier_backup = super::backup::earlier_backup(replica.clone(), &cluster_id);
+            let providers = Providers::built_by(build, cluster_id, clock.clone())
+                .minding_earlier_clusters(earlier_backup);
             let ssh = providers::ssh(&own, &data_dir, &replica, &clock);
             let providers = providers.with_ssh(ssh).delivering(delivery.clone());
             Arc::new(providers.counting(Arc::clone(&provider_calls)))

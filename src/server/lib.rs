@@ -19,10 +19,11 @@ mod plugins;
 mod providers;
 mod runtimes;
 mod seed;
+mod supervision;
 
 use std::{net::SocketAddr, sync::Arc, time::Duration};
 
-use futures::future::BoxFuture;
+use futures::future::{BoxFuture, join_all};
 use navarch_api::{Api, ApiParts, Dispatcher, RelayedCalls};
 use navarch_cluster::{Leadership, Replica, ReplicaParts, StartError, StopReason};
 use navarch_config::ReplicaConfig;
@@ -37,14 +38,14 @@ use navarch_host::TaskHandle;
 use navarch_scaling::Autoscalers;
 use navarch_store::{
     FleetMachine, FleetStore,
-    leader::{Leader, LeaderParts, Reports},
+    leader::{Leader, LeaderParts, Reports, Watchdog},
     liveness::Liveness,
 };
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
-use self::certificates::Certificates;
+use self::{certificates::Certificates, supervision::Supervision};
 pub use self::{
     host::Host,
     options::Options,
@@ -53,6 +54,9 @@ pub use self::{
 
 /// How long a stopping leader tries to transfer leadership.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// How long a stopping replica waits for its background tasks.
+const TASKS_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// An error that stopped a replica or prevented it from starting.
 #[derive(Debug, thiserror::Error)]
@@ -145,6 +149,7 @@ impl Server {
         if let Some(clock) = options.plugins.clock.clone() {
             host.clock = clock;
         }
+        let supervision = Supervision::of(&mut host);
         // The port is bound first, so that a port conflict has no side effects.
         let certificates = Certificates::load(&options.config.replica)?;
         let listener = listener_config(&options.config.replica, &certificates)?;
@@ -171,8 +176,13 @@ impl Server {
         let store = FleetStore::new(Arc::new(replica.clone()), views, host.clock.clone());
         let listener = listener.with_limit(connection_limit::of_fleet(store.clone(), spare));
         let connections = listener.counts();
-        let components =
-            AssemblyParts { relayed: &relayed, connections, autoscalers, certificates };
+        let components = AssemblyParts {
+            relayed: &relayed,
+            connections,
+            autoscalers,
+            certificates,
+            supervision,
+        };
         let assembly = Assembly::new(&options, host, replica, store, components)?;
         Ok(Self { assembly, listener, name: options.config.replica.name })
     }
@@ -185,6 +195,12 @@ impl Server {
     /// Returns a receiver for this replica's view of the current leader.
     pub fn leadership(&self) -> watch::Receiver<Leadership> {
         self.assembly.replica.leadership()
+    }
+
+    /// Returns a handle whose `notify_one` makes the replica reload its certificates at once.
+    #[doc(hidden)]
+    pub fn reloader(&self) -> Arc<Notify> {
+        Arc::clone(&self.assembly.reload)
     }
 
     /// Serves clients until `stop` is canceled, then transfers leadership and shuts down.
@@ -222,6 +238,7 @@ struct AssemblyParts<'a> {
     connections: Arc<ListenerCounts>,
     autoscalers: Autoscalers,
     certificates: Certificates,
+    supervision: Supervision,
 }
 
 /// A fully assembled replica with its background tasks.
@@ -234,6 +251,8 @@ struct Assembly {
     /// Canceled after all calls have finished, to stop the background tasks.
     stopping: CancellationToken,
     tasks: Vec<TaskHandle>,
+    supervision: Supervision,
+    reload: Arc<Notify>,
 }
 
 impl Assembly {
@@ -242,13 +261,12 @@ impl Assembly {
         host: Host,
         replica: Replica,
         store: FleetStore,
-        AssemblyParts { relayed, connections, autoscalers, certificates }: AssemblyParts<'_>,
+        parts: AssemblyParts<'_>,
     ) -> Result<Self, ServerError> {
+        let AssemblyParts { relayed, connections, autoscalers, certificates, supervision } = parts;
         let config = &options.config;
-        let closing = CancellationToken::new();
-        let stopping = CancellationToken::new();
-        let liveness = Arc::<Liveness>::default();
-        let reports = Reports::default();
+        let (closing, stopping) = (CancellationToken::new(), CancellationToken::new());
+        let (liveness, reports) = (Arc::<Liveness>::default(), Reports::default());
         let last_reports = reports.clone();
         let api = Api::new(ApiParts {
             ledger: store.clone(),
@@ -282,7 +300,7 @@ impl Assembly {
             ledger: store.clone(),
             liveness,
             controllers: backup::add(controllers, options, &host, &replica, &store, api.backups()),
-            reports,
+            reports: reports.clone(),
             spawner: runtimes::for_controllers(&*host.spawner)?,
             name: config.replica.name.clone(),
             half_lease: replica.lease() / 2,
@@ -290,7 +308,7 @@ impl Assembly {
         let leader = Leader::new(parts, Uuid::new_v4().to_string());
         let author = config.replica.name.clone();
         let seed = seed::seed(store.clone(), config.fleet.clone(), author, stopping.clone());
-        let mut tasks = vec![
+        let tasks = vec![
             host.spawner.spawn("leader", leader.run(stopping.clone())),
             host.spawner.spawn("command-wake-ups", api.run(stopping.clone())),
             host.spawner.spawn("health-service", keep_health),
@@ -298,12 +316,28 @@ impl Assembly {
             host.spawner.spawn("pool-samples", sampling),
             host.spawner.spawn("event-log", event_log::log_events(store, stopping.clone())),
         ];
-        if config.replica.public_tls.is_some() || config.replica.tls.is_some() {
-            let follow =
-                certificates.follow(replica.clone(), host.timers.clone(), stopping.clone());
-            tasks.push(host.spawner.spawn("certificates", follow));
-        }
-        Ok(Self { host, replica, bridge, closing, stopping, tasks })
+        let reload = Arc::default();
+        let assembly =
+            Self { host, replica, bridge, closing, stopping, tasks, supervision, reload };
+        Ok(assembly
+            .watching(Watchdog { reports, replica: config.replica.name.clone() }, certificates))
+    }
+
+    /// Starts the tasks that watch the controllers and the certificate files.
+    fn watching(mut self, watchdog: Watchdog, certificates: Certificates) -> Self {
+        let Self { host, replica, stopping, supervision, reload, .. } = &self;
+        let (timers, reload) = (&host.timers, Arc::clone(reload));
+        let follow = certificates.follow(replica.clone(), timers.clone(), reload, stopping.clone());
+        let watch = supervision.clone().watch_controllers(
+            watchdog,
+            replica.clone(),
+            timers.clone(),
+            stopping.clone(),
+        );
+        let tasks =
+            [host.spawner.spawn("certificates", follow), host.spawner.spawn("watchdog", watch)];
+        self.tasks.extend(tasks);
+        self
     }
 
     async fn serve(self, listener: Listener, stop: CancellationToken) -> Result<(), ServerError> {
@@ -313,6 +347,7 @@ impl Assembly {
         let reason = tokio::select! {
             () = stop.cancelled() => StopReason::Shutdown,
             reason = stopped(&self.replica) => reason,
+            reason = self.supervision.failed() => reason,
         };
         if reason == StopReason::Shutdown {
             self.transfer_leadership().await;
@@ -320,8 +355,10 @@ impl Assembly {
         self.closing.cancel();
         serving.join().await;
         self.stopping.cancel();
-        for task in self.tasks {
-            task.join().await;
+        // A task that waits for a blocked or dead one must not keep the replica from stopping.
+        let ended = join_all(self.tasks.into_iter().map(TaskHandle::join));
+        if self.host.timers.timeout(TASKS_TIMEOUT, ended).await.is_err() {
+            tracing::warn!("a background task did not stop in time");
         }
         self.replica.shutdown().await;
         match reason {

@@ -6,6 +6,7 @@
 //! | `identity` | the store, cluster and replica IDs ([`Identity`]) |
 //! | `log/` | the sled database |
 //! | `mark` | the checkpoint of acknowledged log writes |
+//! | `first-build` | the build with which the replica joined its group |
 //! | `level-hold` | whether an operator has pinned the group's feature level |
 //! | `diverged`, `superseded` | if present, why the replica must not serve |
 //! | `snapshots/` | snapshot files |
@@ -24,5 +25,7 @@ mod identity_fuzz_test;
 pub(crate) use files::{create_directory, replace_file, sync_directory};
 pub(crate) use identity::{Expected, IdentityFile, read_identity};
 pub(crate) use lock::DirectoryLock;
-pub(crate) use private::{FILE_MODE, create_directories, create_file, keep_private};
+pub(crate) use private::{
+    FILE_MODE, LOST_AND_FOUND, create_directories, create_file, keep_private,
+};
 pub(crate) use watched_files::WatchedFiles;

@@ -12,6 +12,8 @@ use crate::error::StoreError;
 /// The permissions of files in the data directory: read and write for the owner only.
 pub(crate) const FILE_MODE: u32 = 0o600;
 const DIRECTORY_MODE: u32 = 0o700;
+/// The directory that a new file system has. A data directory with nothing else is empty.
+pub(crate) const LOST_AND_FOUND: &str = "lost+found";
 
 /// Creates or truncates a file. A new file is accessible only to its owner.
 pub(crate) fn create_file(path: &Path) -> io::Result<File> {
@@ -30,7 +32,8 @@ pub(crate) fn keep_private(directory: &Path) -> Result<(), StoreError> {
     for entry in fs::read_dir(directory).map_err(failed())? {
         let entry = entry.map_err(failed())?;
         let metadata = entry.metadata().map_err(failed())?;
-        if metadata.is_dir() {
+        // On a mount point, that directory belongs to root.
+        if metadata.is_dir() && entry.file_name() != LOST_AND_FOUND {
             keep_private(&entry.path())?;
         } else if metadata.is_file() && metadata.permissions().mode() & 0o077 != 0 {
             fs::set_permissions(entry.path(), Permissions::from_mode(FILE_MODE))

@@ -6,12 +6,14 @@
 //! | `check` | the health check, which each replica sends to every other once a second |
 //! | `own` | the problems that a replica detects in itself |
 //! | `verdict` | [`ReplicaState`]: the one definition of health |
+//! | `links` | which followers cannot reach each other |
 //! | `monitor` | the loop that runs the checks, and makes an unhealthy leader resign |
 //! | `log` | log lines about changes, with rate limits |
 //! | `restores` | how a group learns that a restored group has replaced it |
 //! | `marker` | problems that outlast a restart |
 
 mod check;
+mod links;
 mod log;
 mod marker;
 mod monitor;
@@ -37,6 +39,7 @@ use tonic::Status;
 use self::marker::Marker;
 pub(crate) use self::{
     check::{check_all, receive_check},
+    links::unreached_by,
     monitor::monitor,
     own::{own_problem, own_report},
     verdict::{MAX_MISSING_ENTRIES, assess},
@@ -52,6 +55,10 @@ pub(crate) struct Health {
     lineage: Mutex<Option<peer::Lineage>>,
     /// The clients that this replica has turned away.
     refusals: AtomicU64,
+    /// The bytes of snapshots that this replica has received.
+    pub(crate) snapshot_bytes: AtomicU64,
+    /// Why the program that runs this replica considers it unhealthy.
+    pub(crate) outer_problem: Mutex<Option<String>>,
     /// Set once this replica's state has differed from that of a majority.
     pub(crate) diverged: Marker,
     /// Set once a restored group has replaced this replica's group.
@@ -71,6 +78,8 @@ struct PeerRecord {
     one_way: Option<Failures>,
     /// The peer's last entry while it lacks later ones, and since when that has not changed.
     waiting: Option<(Option<u64>, Instant)>,
+    /// The live replicas that the peer does not reach, and for how many rounds of checks.
+    unreached: BTreeMap<u64, u32>,
     raft_error: String,
     newcomer: Option<Newcomer>,
 }
@@ -102,6 +111,8 @@ impl Health {
             peers: Mutex::default(),
             lineage: Mutex::default(),
             refusals: AtomicU64::new(0),
+            snapshot_bytes: AtomicU64::new(0),
+            outer_problem: Mutex::default(),
             diverged: Marker::open(directory.join("diverged")),
             superseded: Marker::open(directory.join("superseded")),
             restored_at: OnceLock::new(),
@@ -111,6 +122,11 @@ impl Health {
     /// Returns the report of peer `id`, if it is recent.
     pub(crate) fn report(&self, id: u64, now: Instant) -> Option<peer::HealthReport> {
         self.record(id).current_report(now).cloned()
+    }
+
+    /// Returns the bytes of snapshots that peer `id` has received, according to its last report.
+    pub(crate) fn snapshot_bytes_of(&self, id: u64) -> u64 {
+        self.record(id).report.map_or(0, |(report, _)| report.snapshot_bytes)
     }
 
     pub(crate) fn exchange_refusals(&self, own: u64) -> u64 {

@@ -4,6 +4,7 @@ use futures::future::join;
 
 use super::{
     ReplicaState, check_all,
+    links::sample_links,
     log::HealthLog,
     restores::announce,
     verdict::{sample_progress, successor},
@@ -38,6 +39,7 @@ pub(crate) async fn monitor(context: Arc<Context>, log: LogStore, proposer: Arc<
             state_check::compare(&context);
             let status = status(&context);
             sample_progress(&context, &status);
+            sample_links(&context, &status);
             lines.write(&context, &status);
             resign_if_unhealthy(&context, &proposer, &status).await;
             context.clock.sleep(INTERVAL).await;

@@ -10,7 +10,8 @@ pub(super) const LONGEST_SYNC: Duration = Duration::from_secs(3);
 /// Returns the most serious problem that this replica has detected in itself.
 pub(crate) fn own_problem(context: &Context) -> Option<String> {
     let lasting = context.health.superseded.get().or(context.withdrawal());
-    lasting.map(str::to_owned).or_else(|| {
+    let outer = || context.health.outer_problem.lock().clone();
+    lasting.map(str::to_owned).or_else(outer).or_else(|| {
         (context.syncs.latest(context.clock.now()) > LONGEST_SYNC)
             .then(|| format!("its disk takes more than {LONGEST_SYNC:?} to sync a write"))
     })
@@ -30,6 +31,7 @@ pub(crate) fn own_report(context: &Context) -> peer::HealthReport {
         reachable: peers.iter().filter(|(_, one)| one.has_answered).map(|(id, _)| *id).collect(),
         uncallable_leader: leader.filter(is_uncallable).unwrap_or(0),
         refusals: context.health.refusals.load(Ordering::Relaxed),
+        snapshot_bytes: context.health.snapshot_bytes.load(Ordering::Relaxed),
         state_hash,
         state_hash_index,
         superseded: context.health.superseded.get().unwrap_or_default().to_owned(),

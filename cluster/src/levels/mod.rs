@@ -8,11 +8,13 @@
 //! |---|---|
 //! | `mod` | [`Levels`]: this replica's build, its peers' builds, and the group's level |
 //! | `build` | [`Build`]: a replica's version and supported levels |
+//! | `first_build` | whether a replica has been upgraded |
 //! | `hold` | [`LevelHold`]: whether an operator has pinned the group's level |
 //! | `query` | queries all replicas for their builds and propagates the hold |
 //! | `hold_file` | [`HoldFile`]: persists the hold in the data directory |
 
 mod build;
+mod first_build;
 mod hold;
 mod hold_file;
 mod query;
@@ -34,6 +36,7 @@ use crate::error::StoreError;
 
 pub use build::{Build, ReplicaBuild};
 pub(crate) use build::{decode_build, encode_build};
+pub(crate) use first_build::is_first_build;
 pub use hold::LevelHold;
 pub(crate) use query::{hold_level, query_builds};
 

@@ -94,7 +94,7 @@ impl Follower {
     /// sent in one batch.
     fn spawn(&self, calls: Vec<(peer::RelayCall, OwnedSemaphorePermit)>) {
         let follower = self.clone();
-        self.context.outer_tasks.spawn("relayed calls", async move {
+        self.context.outer_tasks.spawn_request("relayed calls", async move {
             let running: FuturesUnordered<_> = calls
                 .into_iter()
                 .map(|(call, permit)| follower.answer(call).map(|reply| (reply, permit)))

@@ -17,6 +17,9 @@ use crate::{
 /// plus the keepalive timeout, so that its streams do not hang forever.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
 const KEEPALIVE_TIMEOUT: Duration = Duration::from_secs(3);
+/// The timeout for a ping that can wait behind a snapshot's data on a slow link. The sender of the
+/// snapshot watches its progress instead, and the peer port closes silent connections.
+const QUEUED_PING_TIMEOUT: Duration = Duration::from_hours(24);
 /// The timeout for connecting and the TLS handshake. It is short compared with a caller's deadline.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// The HTTP/2 flow control windows, which fit several full append messages.
@@ -67,7 +70,7 @@ impl Channels {
         if let Some(client) = open.get(&key) {
             return Ok(client.clone());
         }
-        let endpoint = self.endpoint(address).map_err(|reason| {
+        let endpoint = self.endpoint(address, lane).map_err(|reason| {
             tonic::Status::unavailable(format!("peer address {address:?}: {reason}"))
         })?;
         let client = PeerServiceClient::new(endpoint.connect_with_connector_lazy(self.connector()))
@@ -83,6 +86,11 @@ impl Channels {
     /// Reloads the certificates if their files changed, and returns whether they did.
     pub(crate) fn reload_tls(&self) -> Result<bool, TlsError> {
         self.tls.as_ref().map_or(Ok(false), |tls| tls.reload())
+    }
+
+    /// Makes the next call of type `lane` to `address` use a new connection.
+    pub(crate) fn forget(&self, address: &str, lane: Lane) {
+        self.open.lock().remove(&(address.to_owned(), lane));
     }
 
     /// Empties the cache. Each connection closes when its last client is dropped.
@@ -111,14 +119,16 @@ impl Channels {
         })
     }
 
-    fn endpoint(&self, address: &str) -> Result<Endpoint, String> {
+    fn endpoint(&self, address: &str, lane: Lane) -> Result<Endpoint, String> {
         host_of(address).ok_or("the address is not in the form HOST:PORT")?;
+        let ping_timeout =
+            if lane == Lane::Snapshot { QUEUED_PING_TIMEOUT } else { KEEPALIVE_TIMEOUT };
         // The scheme is `http`, because the connector adds TLS itself.
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
             .map_err(|error| crate::tls::describe(&error))?
             .connect_timeout(CONNECT_TIMEOUT)
             .http2_keep_alive_interval(KEEPALIVE_INTERVAL)
-            .keep_alive_timeout(KEEPALIVE_TIMEOUT)
+            .keep_alive_timeout(ping_timeout)
             .keep_alive_while_idle(true)
             .initial_stream_window_size(STREAM_WINDOW_BYTES)
             .initial_connection_window_size(CONNECTION_WINDOW_BYTES);
@@ -126,11 +136,11 @@ impl Channels {
     }
 }
 
-/// Returns a gRPC server builder with the same keepalive and window settings as the clients.
+/// Returns a gRPC server builder with the same ping interval and window settings as the clients.
 pub(crate) fn server_builder() -> tonic::transport::Server {
     tonic::transport::Server::builder()
         .http2_keepalive_interval(Some(KEEPALIVE_INTERVAL))
-        .http2_keepalive_timeout(Some(KEEPALIVE_TIMEOUT))
+        .http2_keepalive_timeout(Some(QUEUED_PING_TIMEOUT))
         .initial_stream_window_size(STREAM_WINDOW_BYTES)
         .initial_connection_window_size(CONNECTION_WINDOW_BYTES)
 }

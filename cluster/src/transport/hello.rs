@@ -81,6 +81,7 @@ pub(crate) fn answer_hello(
         level_hold: Some(context.levels.hold()),
         vitals: context.vitals.own().map(Into::into),
         certificate_problems: context.vitals.certificate_problems().clone(),
+        backups: context.vitals.backups.lock().clone(),
         health: context.running().map(|_| own_report(context)),
         lineage: context.health.lineage(),
         restored_at: context.health.restored_at.get().cloned().unwrap_or_default(),

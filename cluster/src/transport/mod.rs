@@ -11,10 +11,12 @@
 //! | `snapshots` | chunked snapshot transfer |
 //! | `service` | the gRPC service on the peer port |
 //! | `listener` | the peer port's socket |
+//! | `connections` | the limits on the peer port's connections |
 //! | `hello` | the call that identifies a peer |
 
 mod append_stream;
 mod channels;
+mod connections;
 mod hello;
 mod limits;
 mod listener;

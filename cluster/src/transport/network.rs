@@ -1,4 +1,11 @@
-use std::{future::Future, sync::Arc, time::Duration};
+use std::{
+    future::Future,
+    sync::{
+        Arc,
+        atomic::{AtomicU64, Ordering},
+    },
+    time::Duration,
+};
 
 use futures::{Stream, StreamExt as _};
 use navarch_proto::peer::{self, peer_service_client::PeerServiceClient};
@@ -100,6 +107,16 @@ impl PeerNetwork {
         rpc_error(&self.peer, status)
     }
 
+    /// Logs why a snapshot's transfer has ended, unless the peer could not be reached at all.
+    fn transfer_error(&self, status: &Status, sent: &AtomicU64) -> RpcError {
+        let sent_bytes = sent.load(Ordering::Relaxed);
+        if sent_bytes > 0 {
+            let (replica, reason) = (&self.peer.info.name, crate::tls::describe(status));
+            tracing::warn!(%replica, sent_bytes, %reason, "a snapshot's transfer failed, and starts again");
+        }
+        self.rpc_error(status)
+    }
+
     async fn call<T>(
         &self,
         timeout: Duration,
@@ -189,17 +206,27 @@ impl RaftNetworkV2<TypeConfig> for PeerNetwork {
         vote: Vote,
         snapshot: Snapshot,
         cancel: impl Future<Output = ReplicationClosed> + OptionalSend + 'static,
-        option: RPCOption,
+        _: RPCOption,
     ) -> Result<SnapshotResponse<TypeConfig>, StreamingError<TypeConfig>> {
-        let mut client = self.client(Lane::Snapshot)?;
-        let spawner = self.context.raft_tasks.as_ref();
-        let chunks = snapshots::outbound(self.envelope(), &vote, &snapshot.snapshot, spawner)
+        let (context, mut client) = (&self.context, self.client(Lane::Snapshot)?);
+        let (spawner, sent) = (context.raft_tasks.as_ref(), Arc::<AtomicU64>::default());
+        let file = &snapshot.snapshot;
+        let chunks = snapshots::outbound(self.envelope(), &vote, file, spawner, Arc::clone(&sent))
             .map_err(|error| StreamingError::Network(NetworkError::new(&error)))?;
-        let sent = self.call(option.hard_ttl(), client.install_snapshot(chunks));
-        tokio::select! {
-            closed = cancel => Err(StreamingError::Closed(closed)),
-            reply = sent => snapshots::decode_reply(&reply?).map_err(|error| codec_error(&error).into()),
-        }
+        // Megabytes can wait in buffers, so on a slow link only the receiver sees the progress.
+        let progress =
+            || (sent.load(Ordering::Relaxed), context.health.snapshot_bytes_of(self.peer.id));
+        let limit = context.config.timings.snapshot_transfer;
+        let reply = tokio::select! {
+            closed = cancel => return Err(StreamingError::Closed(closed)),
+            reply = client.install_snapshot(chunks) => reply,
+            () = snapshots::stalled(&context.clock, limit, progress) => {
+                context.channels.forget(&self.peer.info.address, Lane::Snapshot);
+                Err(Status::deadline_exceeded(format!("it has made no progress for {limit:?}")))
+            }
+        };
+        let reply = reply.map_err(|status| self.transfer_error(&status, &sent))?;
+        snapshots::decode_reply(reply.get_ref()).map_err(|error| codec_error(&error).into())
     }
 
     async fn transfer_leader(

@@ -225,8 +225,11 @@ impl PeerService for PeerPortService {
         let stop = self.context.stop.clone();
         let reply = tokio::select! {
             () = stop.cancelled() => Err(Status::unavailable("this replica is stopping")),
-            reply = self.snapshots.receive(&running.raft, opening, chunks) => reply,
+            reply = self.snapshots.receive(&self.context, &running.raft, opening, chunks) => reply,
         };
+        if let Err(status) = &reply {
+            tracing::warn!(from, reason = status.message(), "the snapshot did not arrive");
+        }
         reply.map(Response::new)
     }
 

@@ -32,7 +32,7 @@ pub struct SecuritySettings {
     pub agents_share_token: bool,
     /// Whether the peer port lacks TLS, so that any caller can act as a replica.
     pub peers_in_the_clear: bool,
-    /// The certificate file of each port (`api` or `peer`).
+    /// The files with the certificates that each port (`api` or `peer`) serves or trusts.
     pub certificates: Vec<(&'static str, PathBuf)>,
     /// The replica's data directory.
     pub data_dir: PathBuf,
@@ -65,9 +65,15 @@ impl CertificateProblems {
 }
 
 impl SecuritySettings {
-    /// Returns the expiry time of each port's certificate, in seconds since the Unix epoch.
-    pub(crate) fn certificate_expiries(&self) -> impl Iterator<Item = (&'static str, i64)> {
-        self.certificates.iter().filter_map(|(port, path)| Some((*port, expiry_of(path)?)))
+    /// Returns the earliest expiry of each port's certificates, in seconds since the Unix epoch.
+    pub(crate) fn certificate_expiries(&self) -> BTreeMap<&'static str, i64> {
+        let mut all = BTreeMap::new();
+        for (port, path) in &self.certificates {
+            if let Some((ends, _)) = first_to_expire(path) {
+                all.entry(*port).and_modify(|at: &mut i64| *at = ends.min(*at)).or_insert(ends);
+            }
+        }
+        all
     }
 }
 
@@ -132,18 +138,26 @@ pub(crate) fn warnings(
     warnings
 }
 
-/// Returns a certificate's expiry time in seconds since the Unix epoch, or `None` if it is
-/// unreadable. The code that loads the certificate reports that error.
-fn expiry_of(path: &Path) -> Option<i64> {
+/// Returns the earliest expiry of a file's certificates in seconds since the Unix epoch, and that
+/// certificate's subject if the file has several. A chain ends with any of its parts. The code that
+/// loads the file reports if it is unreadable.
+fn first_to_expire(path: &Path) -> Option<(i64, Option<String>)> {
     let pem = FileLimit::DEFAULT.read(path).ok()?;
-    let certificate = Pem::iter_from_buffer(&pem).next()?.ok()?;
-    let certificate = certificate.parse_x509().ok()?;
-    Some(certificate.validity().not_after.timestamp())
+    let expiry = |block: Pem| {
+        let certificate = block.parse_x509().ok()?;
+        Some((certificate.validity().not_after.timestamp(), certificate.subject().to_string()))
+    };
+    let all: Vec<_> =
+        Pem::iter_from_buffer(&pem).map_while(Result::ok).filter_map(expiry).collect();
+    let has_several = all.len() > 1;
+    all.into_iter().min().map(|(ends, subject)| (ends, has_several.then_some(subject)))
 }
 
-/// Returns a warning if the certificate has expired or expires soon.
+/// Returns a warning if a certificate in the file has expired or expires soon.
 fn expiry_warning(path: &Path, wall: Duration) -> Option<String> {
-    Some(format!("certificate {} {}", path.display(), near_expiry(expiry_of(path)?, wall)?))
+    let (ends, subject) = first_to_expire(path)?;
+    let which = subject.map(|subject| format!("{subject:?} in ")).unwrap_or_default();
+    Some(format!("certificate {which}{} {}", path.display(), near_expiry(ends, wall)?))
 }
 
 /// Returns the warnings about the certificates of the other replicas.
@@ -201,5 +215,14 @@ mod tests {
         assert!(at("2031-01-01T00:00:00Z").unwrap().ends_with("expires in 20 days"));
         assert!(at("2031-02-01T00:00:00Z").unwrap().ends_with("has expired"));
         assert_eq!(expiry_warning(&folder.path().join("none"), Duration::ZERO), None);
+
+        params.not_after = rcgen::date_time_ymd(2030, 1, 3);
+        params.distinguished_name.push(rcgen::DnType::CommonName, "issuer");
+        let key = KeyPair::generate().unwrap();
+        let chain =
+            [key.serialize_pem(), certificate.pem(), params.self_signed(&key).unwrap().pem()];
+        std::fs::write(&path, chain.concat()).unwrap();
+        let expected = format!("certificate \"CN=issuer\" in {} expires in 2 days", path.display());
+        assert_eq!(at("2030-01-01T00:00:00Z"), Some(expected));
     }
 }

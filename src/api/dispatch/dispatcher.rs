@@ -209,7 +209,7 @@ impl Inner {
         work: impl Future<Output = T> + Send + 'static,
     ) -> Pending<T> {
         let (answer, answered) = oneshot::channel();
-        self.spawner.spawn("long-call", async move {
+        self.spawner.spawn_request("long-call", async move {
             // Sending the result fails only if the caller has disconnected.
             let _ = answer.send(work.await);
         });

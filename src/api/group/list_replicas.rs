@@ -26,7 +26,10 @@ impl Api {
     /// Returns the replicas and their states as seen by this replica.
     pub(crate) fn replica_list(&self) -> ListReplicasResponse {
         let status = self.replica().status();
-        let info = |one: &ReplicaStatus| info(one, status.term, self.replica().round_trip(one.id));
+        let info = |one: &ReplicaStatus| ReplicaInfo {
+            cannot_reach: self.replica().unreached_by(one.id).iter().map(|id| id.0).collect(),
+            ..info(one, status.term, self.replica().round_trip(one.id))
+        };
         let replicas: Vec<_> = status.replicas.iter().map(info).collect();
         let warning = timing_warning(&status.name, &replicas, self.replica().heartbeat_interval());
         ListReplicasResponse {
@@ -82,6 +85,7 @@ fn info(replica: &ReplicaStatus, term: u64, round_trip: Option<Duration>) -> Rep
         certificate_ends: vitals.certificate_ends,
         state: replica.state.as_str().to_owned(),
         problem: replica.problem.clone(),
+        cannot_reach: Vec::new(),
         round_trip_us: round_trip.and_then(|took| took.as_micros().try_into().ok()),
     }
 }

@@ -71,8 +71,11 @@ pub(crate) fn of_replica(registry: &mut Registry, api: &Api) {
     for (port, at_s) in settings.into_iter().flat_map(SecuritySettings::certificate_expiries) {
         ends.get_or_create(&Port { port }).set(at_s);
     }
-    let help = "Expiry time of a port's TLS certificate, in seconds since the Unix epoch";
+    let help = "Earliest expiry of a port's TLS certificates, in seconds since the Unix epoch";
     registry.register("certificate_expiry_timestamp_seconds", help, ends);
+    let dropped = Counter::<u64>::default();
+    dropped.inc_by(navarch_host::log_queue::dropped());
+    registry.register("log_lines_dropped", "Log lines that could not be written", dropped);
     let calls = Family::<Call, Counter>::default();
     for ((provider, result), count) in api.metrics.provider_calls.all() {
         calls.get_or_create(&Call { provider, result }).inc_by(count);

@@ -133,6 +133,13 @@ impl AgentArguments {
             Some(AgentCommand::Repair(repair)) => return repair.run(invocation),
             None => {}
         }
+        // The agent reads its CA file for each new connection, so it has nothing to reload.
+        drop(signals::survive_hangups()?);
+        // The client and the GPU source start tasks too, which the agent does not supervise.
+        invocation.spawner = navarch_host::supervise(Arc::clone(&invocation.spawner), |panic| {
+            tracing::error!(%panic, "stopping the agent after a fatal error");
+            signals::exit(1);
+        });
         let options = self.machine.options().map_err(Failure::usage)?;
         let stop = signals::stop_on_signal(&invocation.spawner)?;
         let client = invocation.client_with(client_options(invocation))?;

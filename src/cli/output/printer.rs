@@ -234,8 +234,7 @@ fn yaml(value: &impl Serialize) -> Result<String, String> {
 
 /// Prints an informational message to stderr.
 pub(crate) fn message(text: &str) {
-    // A write error is ignored, because there is nowhere else to report it.
-    let _ = writeln!(io::stderr(), "{}", escape_unprintable(text));
+    navarch_host::log_queue::write(format!("{}\n", escape_unprintable(text)));
 }
 
 /// Returns `COLUMNS` if it is set, and otherwise the terminal's width.

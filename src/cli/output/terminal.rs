@@ -2,6 +2,7 @@
 
 use std::io::{self, Write};
 
+use navarch_host::log_queue;
 use navarch_util::{escape_unprintable, is_unprintable};
 use serde::{Serialize, Serializer};
 use serde_json::Value;
@@ -27,20 +28,19 @@ pub(super) fn escaped(text: &str, has_color: bool) -> String {
     out
 }
 
-/// Standard error, for a logger that writes each line at once.
+/// Standard error, for a logger that writes each line at once. Writing never fails.
 pub(crate) struct LogWriter {
     pub(crate) has_color: bool,
 }
 
 impl Write for LogWriter {
     fn write(&mut self, line: &[u8]) -> io::Result<usize> {
-        io::stderr()
-            .write_all(escaped(&String::from_utf8_lossy(line), self.has_color).as_bytes())?;
+        log_queue::write(escaped(&String::from_utf8_lossy(line), self.has_color));
         Ok(line.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {
-        io::stderr().flush()
+        Ok(())
     }
 }
 

@@ -12,6 +12,6 @@ where
     F: Future<Output = ()> + Send + 'static,
 {
     fn execute(&self, call: F) {
-        self.0.spawn("http2-call", call);
+        self.0.spawn_request("http2-call", call);
     }
 }

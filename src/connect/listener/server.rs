@@ -1,6 +1,6 @@
 use std::{
     fmt, io,
-    net::{Ipv4Addr, Ipv6Addr, SocketAddr},
+    net::SocketAddr,
     sync::{
         Arc,
         atomic::{AtomicU64, AtomicUsize, Ordering},
@@ -8,8 +8,8 @@ use std::{
     time::Duration,
 };
 
-use navarch_host::{Clock, Network, ServerSocket, Spawner, Stream};
-use tokio::{net::lookup_host, sync::Semaphore};
+use navarch_host::{Clock, Network, ServerSocket, Spawner, Stream, listen_addresses};
+use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
@@ -106,7 +106,8 @@ impl Listener {
     pub async fn bind(network: &dyn Network, config: ListenerConfig) -> Result<Self, ListenError> {
         let named = &config.address;
         let mut failure = io::Error::from(io::ErrorKind::AddrNotAvailable);
-        for address in resolve(named).await? {
+        let unusable = |source| ListenError::Address { address: named.clone(), source };
+        for address in listen_addresses(named).await.map_err(unusable)? {
             match open(network, address).await {
                 Ok((port, address)) => {
                     let most = config.max_connections;
@@ -241,23 +242,6 @@ impl Acceptor {
         }
         true
     }
-}
-
-/// Resolves the configured address to socket addresses, in the order in which to try them.
-async fn resolve(named: &str) -> Result<Vec<SocketAddr>, ListenError> {
-    let unusable = |source| ListenError::Address { address: named.to_owned(), source };
-    if let Some(port) = named.strip_prefix(':') {
-        let port = port
-            .parse()
-            .map_err(|error| unusable(io::Error::new(io::ErrorKind::InvalidInput, error)))?;
-        // The IPv6 wildcard also accepts IPv4. The IPv4 wildcard is the fallback for machines
-        // without IPv6.
-        return Ok(vec![
-            (Ipv6Addr::UNSPECIFIED, port).into(),
-            (Ipv4Addr::UNSPECIFIED, port).into(),
-        ]);
-    }
-    Ok(lookup_host(named).await.map_err(unusable)?.collect())
 }
 
 async fn open(

@@ -53,7 +53,7 @@ impl Worker {
         let stream = stream.detach()?;
         self.open.fetch_add(1, Ordering::Relaxed);
         let slot = ConnectionSlot(Arc::clone(self));
-        self.spawner.spawn("connection", async move {
+        self.spawner.spawn_request("connection", async move {
             let connections = &slot.0.connections;
             match stream.attach() {
                 Ok(stream) => tokio::select! {

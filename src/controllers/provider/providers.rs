@@ -14,7 +14,7 @@ use navarch_provider::{
 };
 
 use super::rate_limited_provider::RateLimitedProvider;
-use crate::ssh::access::SshAccess;
+use crate::{instance::launch::earlier_cluster::FindEarlierBackup, ssh::access::SshAccess};
 
 /// Builds the client for a configured provider, or returns why it cannot be used.
 pub type ProviderFactory =
@@ -33,6 +33,8 @@ pub struct Providers {
     /// SSH access for setting up new machines. `None` if machines are simulated and need no setup.
     ssh: Option<Arc<SshAccess>>,
     pub(crate) counts: Arc<CallCounts>,
+    /// `None` if there can be no earlier cluster, as in a simulation.
+    pub(crate) earlier_backup: Option<FindEarlierBackup>,
 }
 
 /// A provider client and the configuration it was built from.
@@ -59,6 +61,7 @@ impl Providers {
             built: Mutex::default(),
             ssh: None,
             counts: Arc::default(),
+            earlier_backup: None,
         }
     }
 
@@ -74,6 +77,13 @@ impl Providers {
     #[doc(hidden)]
     pub fn counting(self, counts: Arc<CallCounts>) -> Self {
         Self { counts, ..self }
+    }
+
+    /// Makes an empty group look for an earlier cluster's backups and machines before it launches.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn minding_earlier_clusters(self, find: FindEarlierBackup) -> Self {
+        Self { earlier_backup: Some(find), ..self }
     }
 
     /// Sets the control plane's address and credentials for the agents of new machines.

@@ -250,7 +250,7 @@ impl FleetState {
         Ok(())
     }
 
-    /// Restores an event. Events come last in a snapshot, with consecutive indexes.
+    /// Restores an event. Events come last in a snapshot, with consecutive indexes except at a restore.
     fn restore_event(&mut self, event: FleetEvent) -> Result<(), RecordError> {
         if event.index > MAX_COUNT {
             let index = event.index;
@@ -258,7 +258,9 @@ impl FleetState {
         }
         let is_first = self.journal.last().is_none();
         let end = self.journal.next_index();
-        if is_first {
+        let is_after_restore =
+            event.index > end && self.restored_ms > 0 && self.supports(Feature::Effects);
+        if is_first || is_after_restore {
             self.journal.set_next_index(event.index);
         } else if event.index != end {
             return Err(RecordError::Other(format!(

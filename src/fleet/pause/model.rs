@@ -9,6 +9,8 @@ use crate::{ids::PoolName, time::LogTime};
 pub struct Pause<'a> {
     /// Whether the whole fleet is paused.
     pub is_fleet_wide: bool,
+    /// Whether Navarch has paused the fleet, and not an operator.
+    pub is_automatic: bool,
     /// The pool, if it has a pause of its own.
     pub pool: Option<&'a PoolName>,
     /// When the last of the pauses expires, or `None` if an operator must end one.
@@ -33,6 +35,7 @@ impl Pause<'_> {
     /// Returns the reason why something waits, for a text that already names the pool.
     pub fn cause(&self) -> &'static str {
         match self.is_fleet_wide {
+            true if self.is_automatic => "Navarch has paused the fleet",
             true => "an operator paused the fleet",
             false => "an operator paused the pool",
         }

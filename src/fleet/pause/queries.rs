@@ -20,7 +20,13 @@ impl FleetState {
         let of_fleet = self.fleet_pause().map(|_| self.fleet_pause_expiry());
         let expiries = pool.map(|pool| pool.paused_until).into_iter().chain(of_fleet);
         let until = expiries.reduce(|one, other| Some(one?.max(other?)))?;
-        Some(Pause { is_fleet_wide: of_fleet.is_some(), pool: pool.map(|pool| &pool.name), until })
+        let (is_fleet_wide, is_automatic) = (of_fleet.is_some(), self.automatic_pause().is_some());
+        Some(Pause { is_fleet_wide, is_automatic, pool: pool.map(|pool| &pool.name), until })
+    }
+
+    /// Returns the pause with which an empty group has reacted to an earlier cluster.
+    pub(crate) fn automatic_pause(&self) -> Option<&FleetPause> {
+        self.fleet_pause().filter(|pause| pause.actor.starts_with("controller:"))
     }
 
     /// Returns the pauses that apply to a node, with or without a pool.

@@ -21,6 +21,8 @@ named_enum! {
         Superseded = "superseded",
         /// The fleet is in adopt mode.
         Adoption = "adoption",
+        /// An empty group has found an earlier cluster, and has paused the fleet.
+        EarlierCluster = "earlier-cluster",
         /// The states of the replicas differ.
         StateMismatch = "state-mismatch",
         /// A replica is not live.

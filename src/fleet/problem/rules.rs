@@ -40,6 +40,10 @@ pub(super) fn problems(fleet: &FleetState, now: LogTime) -> Vec<Problem> {
             "navarch snapshot end-adoption --dry-run",
         ));
     }
+    all.extend(fleet.automatic_pause().map(|pause| {
+        let text = format!("the fleet is paused, because {}", pause.reason);
+        Problem::new(ProblemKind::EarlierCluster, "", text, "navarch status")
+    }));
     all.extend(old_backup(fleet, now));
     all.extend(failing_rules(fleet, now));
     for rollout in fleet.rollouts() {

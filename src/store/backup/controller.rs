@@ -257,6 +257,10 @@ impl Controller for Backups {
         true
     }
 
+    fn has_own_timeouts(&self) -> bool {
+        true
+    }
+
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
         let mut report = Report::default();
         self.scan_directory(leader.store().clock(), leader.now_ms()).await;

@@ -18,6 +18,9 @@ const DIRECTORY_MODE: u32 = 0o700;
 /// Age after which another replica's temporary file is considered abandoned.
 const ABANDONED_AFTER_MS: u64 = 24 * 3_600_000;
 
+/// How many of the clusters that share a directory are reported to other replicas.
+const MAX_CLUSTERS: usize = 16;
+
 /// The backup directory of one replica. All methods perform blocking I/O.
 #[derive(Clone, Debug)]
 pub struct BackupDirectory {
@@ -74,6 +77,20 @@ impl BackupDirectory {
         let names = self.names(BackupName::parse).ok()?;
         let ours = names.iter().filter(|name| name.owner.is_of_cluster(owner));
         ours.map(BackupName::taken_ms).filter(|&taken_ms| taken_ms <= now_ms).max()
+    }
+
+    /// Returns the path of each cluster's newest backup, newest first.
+    pub fn newest_of_each_cluster(&self) -> Vec<String> {
+        let mut names = self.names(BackupName::parse).unwrap_or_default();
+        names.sort_unstable();
+        let mut newest = Vec::<BackupName>::new();
+        for name in names.into_iter().rev() {
+            let is_known = newest.iter().any(|other| other.owner.is_of_cluster(&name.owner));
+            if !is_known && newest.len() < MAX_CLUSTERS {
+                newest.push(name);
+            }
+        }
+        newest.iter().map(|name| self.path.join(name.to_string()).display().to_string()).collect()
     }
 
     /// Checks at startup that the directory is writable, and removes temporary files left by an

@@ -26,6 +26,12 @@ impl Owner {
         Self { replica: replica.to_owned(), cluster: letters.collect() }
     }
 
+    /// Returns whether the backup file at `path` belongs to this owner's cluster.
+    pub fn has_backup(&self, path: &str) -> bool {
+        let name = path.rsplit('/').next().and_then(BackupName::parse);
+        name.is_some_and(|name| name.owner.is_of_cluster(self))
+    }
+
     /// Returns whether both owners belong to the same cluster.
     pub(crate) fn is_of_cluster(&self, other: &Self) -> bool {
         self.cluster == other.cluster

@@ -39,6 +39,13 @@ pub trait Controller: Send + 'static {
         false
     }
 
+    /// Returns whether the controller limits the time of a pass itself. Any other pass counts as
+    /// stalled if it proposes nothing for minutes.
+    #[doc(hidden)]
+    fn has_own_timeouts(&self) -> bool {
+        false
+    }
+
     /// Runs one reconciliation pass.
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report;
 }

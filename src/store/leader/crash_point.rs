@@ -3,7 +3,8 @@
 //! Crash points are disabled unless `NAVARCH_CRASH_POINTS` names a directory. Reaching a crash
 //! point creates the file `NAME.seen` there. If the file `NAME.armed` exists, the process deletes
 //! that file and kills itself with SIGKILL. If the file `apply.panics` exists, applying a log entry
-//! that contains its text panics.
+//! that contains its text panics. The file `REPLICA.panics` makes a background task of that replica
+//! panic, and is deleted.
 
 use std::{collections::BTreeSet, env, fs, path::PathBuf, sync::LazyLock};
 
@@ -46,4 +47,11 @@ pub(crate) fn pass_entry(payload: &[u8]) {
         navarch_host::FileLimit::DEFAULT.read(folder.join("apply.panics")).unwrap_or_default();
     let is_marked = !text.is_empty() && payload.windows(text.len()).any(|part| part == text);
     assert!(!is_marked, "reached a crash point that a test enabled");
+}
+
+/// Panics if a test has asked for that in a background task of `replica`.
+pub(super) fn pass_task(replica: &str) {
+    let Some(folder) = &*FOLDER else { return };
+    let is_armed = fs::remove_file(folder.join(format!("{replica}.panics"))).is_ok();
+    assert!(!is_armed, "reached a crash point that a test enabled");
 }

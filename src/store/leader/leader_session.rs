@@ -116,6 +116,7 @@ impl LeaderSession {
         self.crash_point(&verb, "before");
         let proposed = self.store.propose(kind, &author, deadline).await;
         self.crash_point(&verb, "after");
+        self.reports.passes().record_progress(self.controller);
         if let Err(ProposeError::Unknown { .. }) = proposed {
             self.unsettled.store(true, Ordering::Relaxed);
         }

@@ -8,6 +8,7 @@
 //! | `report` | [`Report`] and [`Reports`]: the result of each controller's last pass |
 //! | `session` | [`Leader`]: opens a session behind a barrier and closes it on loss of leadership |
 //! | `leader_session` | [`LeaderSession`]: a controller's handle to the current session |
+//! | `watchdog` | notices a controller that has stalled |
 //! | `event_triggers` | wakes controllers when events of the subscribed kinds occur |
 
 mod controller;
@@ -17,9 +18,12 @@ mod leader_session;
 mod report;
 mod runner;
 mod session;
+mod watchdog;
 
 #[allow(deprecated, reason = "released names")]
 pub use self::leader_session::{Doubt, Tenure};
+#[doc(hidden)]
+pub use self::watchdog::{Stall, Watchdog};
 pub use self::{
     controller::Controller,
     leader_session::{LeaderSession, LeaseUnconfirmed},

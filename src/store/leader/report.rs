@@ -4,6 +4,7 @@ use navarch_fleet::LogTime;
 use navarch_host::Mutex;
 use navarch_proto::{api::ControllerReport, fleet::RejectionCode};
 
+use super::watchdog::Passes;
 use crate::{Committed, ProposeError};
 
 /// The result of one run of a controller.
@@ -60,12 +61,16 @@ impl Report {
 
 /// The latest report of each controller in this replica's leader session.
 #[derive(Clone, Debug, Default)]
-pub struct Reports(Arc<Mutex<BTreeMap<&'static str, ControllerReport>>>);
+pub struct Reports(Arc<Mutex<BTreeMap<&'static str, ControllerReport>>>, Arc<Passes>);
 
 impl Reports {
     /// Returns the reports sorted by controller name. Empty unless this replica is the leader.
     pub fn all(&self) -> Vec<ControllerReport> {
         self.0.lock().values().cloned().collect()
+    }
+
+    pub(super) fn passes(&self) -> &Passes {
+        &self.1
     }
 
     pub(super) fn failed(&self) -> Vec<ControllerReport> {

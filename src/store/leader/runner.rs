@@ -82,6 +82,8 @@ async fn passes(
         // that caused them.
         let _ = wake.notified().now_or_never();
         let started = clock.now();
+        let watched =
+            (!controller.has_own_timeouts()).then(|| reports.passes().begin(controller.name()));
         let report = pass(controller, leader).await;
         if report.failed > 0 {
             tracing::warn!(
@@ -97,6 +99,7 @@ async fn passes(
         // shift the schedule.
         let ended = clock.now();
         let period = controller.period(&leader.view().fleet, leader.now_ms());
+        drop(watched);
         let due = (started + period).max(ended + MIN_PASS_DELAY);
         delay = match clock.timeout_at(due, wake.notified()).await {
             Ok(()) => {

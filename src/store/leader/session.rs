@@ -121,12 +121,16 @@ impl Leader {
     async fn serve(&self, leader: &LeaderSession, term: u64, stop: &CancellationToken) {
         let session = leader.session();
         tracing::info!(session, "leader session opened");
+        let passes = self.parts.reports.passes();
+        let start_up = passes.begin("start-up");
         let controllers = (self.parts.controllers)();
+        drop(start_up);
         let runner =
             ControllerRunner::start(controllers, leader, &self.parts.reports, &self.parts.spawner);
         tokio::select! {
             () = self.lost(term) => {}
             () = self.superseded(session) => {}
+            () = passes.restart.notified() => tracing::warn!("restarting the controllers"),
             () = stop.cancelled() => {}
         }
         // The controllers are cancelled first, so that none starts a side effect after this point.

@@ -109,7 +109,7 @@ fn records(call: &Call, encoder: &Encoder) -> [(&'static str, Value); 4] {
 
 /// Returns the index of the last event that is too old for the bundle.
 fn before_events(fleet: &FleetState) -> u64 {
-    fleet.last_event_index().saturating_sub(MAX_EVENTS as u64)
+    fleet.event_index_before_newest(MAX_EVENTS)
 }
 
 /// Returns a redactor that knows the secrets of every kept configuration, of the environment, and

@@ -107,6 +107,19 @@ pub(crate) fn check_kept(fleet: &FleetState, since: u64) -> Result<(), Status> {
     Ok(())
 }
 
+/// Fails if the event with index `since` was lost in a restore.
+pub(crate) fn check_not_lost(fleet: &FleetState, since: u64) -> Result<(), Status> {
+    // The index just before the restore's own event is where a client starts again.
+    let next = fleet.events_since(since, 1).next().map(|event| event.index - 1);
+    match next.filter(|next| *next != since && fleet.is_lost_event_index(since)) {
+        Some(next) => Err(Status::out_of_range(format!(
+            "event {since} is lost, because the replica group was restored from an earlier \
+             snapshot; read the fleet's state again, and resume with `since` {next}"
+        ))),
+        None => Ok(()),
+    }
+}
+
 /// Fails if event index `since` is beyond the newest event, which means that the caller obtained
 /// the index before a restore. Call this only with up-to-date state.
 pub(crate) fn check_happened(fleet: &FleetState, since: u64) -> Result<(), Status> {

@@ -9,7 +9,7 @@ use navarch_store::ThrottledViews;
 use prost::Message as _;
 use tonic::Status;
 
-use super::list_events::{EventFilter, check_happened, check_kept};
+use super::list_events::{EventFilter, check_happened, check_kept, check_not_lost};
 use crate::{
     auth::principal::Principal,
     call::{Call, Consistency},
@@ -70,6 +70,7 @@ where
     let view = call.view().await?;
     let since = request.since.unwrap_or_else(|| view.fleet.last_event_index());
     check_kept(&view.fleet, since)?;
+    check_not_lost(&view.fleet, since)?;
     if call.context.consistency == Consistency::Linearizable {
         check_happened(&view.fleet, since)?;
     }

@@ -9,11 +9,13 @@
 //! | `withdrawal` | withdraws pending launch requests that are no longer needed |
 //! | `launch_attempt` | `LaunchAttempt`: one call that sends a launch request |
 //! | `boot_watch` | `BootWatch`: whether launched machines are still booting |
+//! | `earlier_cluster` | pauses an empty group that finds an earlier cluster |
 //! | `provisioner` | the controller that launches instances |
 //! | `provisioning_delay` | the typical time from launch request to ready node |
 //! | `stale_instances` | the controller that fails instances whose node never registers |
 
 mod boot_watch;
+pub(crate) mod earlier_cluster;
 mod launch_attempt;
 pub(crate) mod launch_planner;
 pub(crate) mod launch_response;

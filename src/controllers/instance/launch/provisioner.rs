@@ -19,6 +19,7 @@ use navarch_scaling::LaunchHold;
 use navarch_store::leader::{Controller, LeaderSession, Report};
 
 use super::{
+    earlier_cluster::EarlierCluster,
     launch_attempt::{Attempted, LaunchAttempt},
     launch_planner::LaunchPlanner,
     launch_response::{fail, failure_kind, had_no_effect, record_launch},
@@ -53,6 +54,7 @@ pub(crate) struct Provisioner {
     retries: Retries<InstanceId>,
     unresolved_launches: UnresolvedLaunches,
     sent: SentLaunches,
+    earlier_cluster: EarlierCluster,
     /// The latest error of each launch request that is still unconfirmed after several attempts.
     launch_errors: BTreeMap<InstanceId, LaunchError>,
 }
@@ -72,6 +74,7 @@ impl Provisioner {
             retries,
             unresolved_launches: UnresolvedLaunches::default(),
             sent: SentLaunches::default(),
+            earlier_cluster: EarlierCluster::default(),
             launch_errors: BTreeMap::new(),
         }
     }
@@ -298,7 +301,9 @@ impl Controller for Provisioner {
 
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
         let mut report = Report::default();
-        self.request(leader, &mut report).await;
+        if self.earlier_cluster.check(&self.providers, leader, &mut report).await.is_continue() {
+            self.request(leader, &mut report).await;
+        }
         self.send_launches(leader, &mut report).await;
         report
     }

@@ -33,6 +33,10 @@ pub(crate) fn apply(
         restored_ms: proposal.restored_ms,
         adopted: 0,
     };
+    if state.supports(Feature::Effects) {
+        let seconds = proposal.restored_ms.saturating_sub(context.now.as_ms()) / 1_000;
+        state.journal.skip_lost_indexes(seconds);
+    }
     let event = Event::new(EventKind::AdoptionBegun, Subject::Fleet)
         .reason(wording!(state.level(), adopt_mode_began()))
         .change("snapshot_index", "", proposal.snapshot_index)
