@@ -25,6 +25,7 @@ processes() { cat "$dir"/*/pid 2>/dev/null || true; }
 clean() {
     # The redirection suppresses the shell's "Killed" message for each child.
     for pid in $(processes); do { kill -KILL "$pid" && wait "$pid"; } 2>/dev/null || true; done
+    umount "$dir"/r[13]/var/lib/navarch 2>/dev/null || true
     [ ! -d "$dir/r2/var/lib" ] || umount "$dir/r2/var/lib" 2>/dev/null || true
     rm -rf "$dir"
 }
@@ -94,6 +95,10 @@ machine() {
     shift
     for one in "$@"; do initial+="    - {name: $one, address: \"$net.${one#r}:$peer_port\"}"$'\n'; done
     mkdir -p "$name/etc/navarch/tls" "$name/var/lib/navarch" "$name/usr/bin"
+    # The manual asks for a dedicated disk, so the data directory is a mount point where that is possible.
+    if [[ $name = r[13] ]] && mount --bind "$name/var/lib/navarch" "$name/var/lib/navarch" 2>/dev/null; then
+        mkdir "$name/var/lib/navarch/lost+found"
+    fi
     cp "$binary" "$name/usr/bin/navarch"
     cp certs/ca.pem "certs/$host.pem" "certs/$host-key.pem" "$name/etc/navarch/tls"
     printf 'NAVARCH_AUTH_TOKEN=%s\nNAVARCH_AGENT_TOKEN=%s\n' "$NAVARCH_AUTH_TOKEN" "$agent_token" \
@@ -190,7 +195,7 @@ translate() {
 }
 run_on() {
     local machine=$1 line
-    line=$({ grep '^    wait_for() ' "$runbook"; echo "$2"; } | translate "$machine")
+    line=$({ grep -E '^    (wait_for|set_aside)\(\) ' "$runbook"; echo "$2"; } | translate "$machine")
     MACHINE=$machine HOST=$net.${machine#r} timeout 90 bash -c "$line" >output 2>&1 </dev/null || fail "on $machine: $2"
 }
 run_section() {
@@ -278,7 +283,7 @@ an_entry_stops_every_replica() {
     index=$(sed -n 's/.*cannot apply a committed entry: entry \([0-9]*\).*/\1/p' r1/log | sed -n 1p)
     INDEX=$index run_section "$1"
     check_group
-    rm -rf r?/var/lib/navarch.stopped
+    rm -rf r?/var/lib/navarch.stopped.*
 }
 back_up() {
     run_section "$1"
@@ -292,7 +297,7 @@ restore_from_a_backup() {
     check_group
     if adopting; then fail "the fleet is still in adopt mode"; fi
     await "the machines are known again" healthy_nodes 1
-    rm -rf r?/var/lib/navarch.old
+    rm -rf r?/var/lib/navarch.old.*
 }
 upgrade() {
     cp "$binary" navarch.new
@@ -370,7 +375,7 @@ a_disk_is_slow() {
     lead r1
     run_section "$1"
     await "r2 leads" leads r2
-    [ ! -e r1/var/lib/navarch.test ] || fail "the file of the test is still there"
+    [ ! -e r1/var/lib/navarch/speed.test ] || fail "the file of the test is still there"
     check_group
 }
 rack_is() { [ "$(navarch list --pool racks --state "$1" --output name | wc -l)" -eq 4 ]; }

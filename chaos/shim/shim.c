@@ -38,6 +38,8 @@ enum lever {
     CLOCK_OFFSET_MS, /* signed; added to the wall clock */
     STROBE_MS,      /* period at which the offset toggles; 0 for a fixed offset */
     FORGET_SYNCS,   /* if 1, syncs are not recorded and so make nothing durable */
+    LOG_ERROR,      /* errno with which every write to standard error fails; 0 disables */
+    LOG_DELAY_US,
     LEVERS,
     SYNCS = 16,
     FAILED_SYNCS,
@@ -46,6 +48,7 @@ enum lever {
     SHIFTED,        /* wall clock readings that were shifted */
     NOTED,          /* journal records */
     TROUBLE,        /* operations that could not be recorded; invalidates a simulated power loss */
+    LOG_HITS,       /* writes to standard error that failed or were delayed */
     SLOTS = 32,
 };
 
@@ -255,6 +258,11 @@ static ssize_t put(int fd, const struct iovec *parts, int n, off_t offset)
 PUBLIC ssize_t write(int fd, const void *data, size_t length)
 {
     if (!board) return syscall(SYS_write, fd, data, length);
+    if (fd == STDERR_FILENO && (lever(LOG_ERROR) || lever(LOG_DELAY_US))) {
+        count(LOG_HITS);
+        wait_us(LOG_DELAY_US);
+        if ((errno = (int)lever(LOG_ERROR)) != 0) return -1;
+    }
     struct stat status;
     /* Sockets and pipes use the original system call. */
     if (fstat(fd, &status) != 0 || !S_ISREG(status.st_mode)) return syscall(SYS_write, fd, data, length);

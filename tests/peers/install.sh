@@ -9,7 +9,7 @@
 #   infiniband   ibsim and ibnetdiscover                  shellcheck   ShellCheck
 #   openssh      sshd                                     system       Debian packages, only for root with CI set
 #   vm           QEMU and a Debian image, only for root   ipmi         ipmitool and ipmi_sim
-#   all          every set; the default
+#   haproxy      HAProxy                                  all          every set; the default
 #
 # Each set is cached until its function or its requirements change. A set that cannot be installed is reported, and tried again
 # on the next run. The exit code is 1 only if that is a set of Python packages.
@@ -18,7 +18,7 @@ root=$(cd "$(dirname "$0")/../.." && pwd)
 . "$root/tests/cache.sh"
 requirements=$root/tests/peers/requirements.txt
 
-sets=(python clients linters etcd tools shellcheck openssh kubernetes pods slurm prometheus plugins infiniband ipmi vm system)
+sets=(python clients linters etcd tools shellcheck openssh kubernetes pods slurm prometheus plugins infiniband ipmi haproxy vm system)
 if [ $# -gt 0 ] && [ "$*" != all ]; then
     for name in "$@"; do
         [[ " ${sets[*]} " = *" $name "* ]] || { echo "install.sh: unknown set $name; use all, or some of: ${sets[*]}" >&2 && exit 2; }
@@ -124,6 +124,11 @@ install_infiniband() {
 install_ipmi() {
     [ ! -x "$home/ipmi/usr/bin/ipmi_sim" ] || return 0
     unpack unpacked ipmitool openipmi libopenipmi0 libfreeipmi17 libpopt0 && rm -rf "$home/ipmi" && mv unpacked "$home/ipmi"
+}
+
+install_haproxy() {
+    [ ! -x "$home/haproxy/usr/sbin/haproxy" ] || return 0
+    unpack unpacked haproxy liblua5.3-0 libopentracing-c-wrapper0 libopentracing1 && rm -rf "$home/haproxy" && mv unpacked "$home/haproxy"
 }
 
 # Succeeds if the current user can log in through bin/sshd, which here serves one connection on its standard input.

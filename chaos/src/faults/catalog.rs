@@ -19,7 +19,9 @@ use super::{
     partition::{Partition, PartitionScope},
     pause::PauseLeader,
     restart::{RollingRestart, TwoVersions},
+    slow_snapshot::SlowSnapshot,
     snapshots::FrequentSnapshots,
+    surroundings::{HostFault, Incident},
     upgrade::{RaiseLevel, Upgrade},
 };
 use crate::proc::links::Effect;
@@ -68,6 +70,7 @@ fn processes() -> Vec<Box<dyn Fault>> {
         Box::new(MembershipChange::default()),
         Box::new(CrashPoint::default()),
         Box::new(FrequentSnapshots::default()),
+        Box::new(SlowSnapshot::default()),
     ]
 }
 
@@ -117,6 +120,11 @@ fn partial(target: KillTarget) -> Vec<Box<dyn Fault>> {
     vec![
         Box::new(DiskFault::new(Disk::Slow, target)),
         Box::new(DiskFault::new(Disk::Hung, target)),
+        Box::new(DiskFault::new(Disk::FullLog, target)),
+        Box::new(DiskFault::new(Disk::UnreadLog, target)),
+        Box::new(HostFault::new(Incident::Hangup, target)),
+        Box::new(HostFault::new(Incident::TaskPanic, target)),
+        Box::new(HostFault::new(Incident::PeerFlood, target)),
         Box::new(Firewall::blocking(target)),
         Box::new(Firewall::dropping_large_packets(target)),
         Box::new(DirectoryFault::new(Directory::Deleted, target)),

@@ -25,6 +25,10 @@ pub(super) enum Disk {
     VerySlow,
     /// Syncs do not end.
     Hung,
+    /// Writes to the text log fail with `ENOSPC`.
+    FullLog,
+    /// Writes to the text log do not end, as with a pipe that is not read.
+    UnreadLog,
 }
 
 /// Injects a disk fault into replicas.
@@ -46,6 +50,8 @@ impl DiskFault {
             Disk::Full => &[(FaultSwitch::WriteError, ENOSPC)],
             Disk::VerySlow => &[(FaultSwitch::SyncDelayUs, 450_000)],
             Disk::Hung => &[(FaultSwitch::SyncDelayUs, i64::MAX)],
+            Disk::FullLog => &[(FaultSwitch::LogError, ENOSPC)],
+            Disk::UnreadLog => &[(FaultSwitch::LogDelayUs, i64::MAX)],
             Disk::Slow => {
                 &[(FaultSwitch::SyncDelayUs, 150_000), (FaultSwitch::WriteDelayUs, 2_000)]
             }
@@ -57,6 +63,7 @@ impl DiskFault {
             Disk::SyncError => Counter::FailedSyncs,
             Disk::Full => Counter::FailedWrites,
             Disk::Slow | Disk::VerySlow | Disk::Hung => Counter::Delayed,
+            Disk::FullLog | Disk::UnreadLog => Counter::LogHits,
         }
     }
 }
@@ -70,6 +77,8 @@ impl Fault for DiskFault {
             Disk::Slow => "slow-disk",
             Disk::VerySlow => "very-slow-disk",
             Disk::Hung => "hung-disk",
+            Disk::FullLog => "full-log",
+            Disk::UnreadLog => "unread-log",
         };
         format!("{disk}-{}", self.target.word())
     }

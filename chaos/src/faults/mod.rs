@@ -10,7 +10,8 @@
 //! | `disk`, `directory`, `power`, `flipped_bit` | disk faults |
 //! | `clock` | clock faults |
 //! | `cloud`, `changed_launch_request` | fake cloud faults |
-//! | `snapshots` | frequent snapshots |
+//! | `snapshots`, `slow_snapshot` | frequent snapshots; one over a slow link |
+//! | `surroundings` | signals, a task that panics, and a flood of the peer port |
 //! | `work_in_progress` | a repair, a cordon and a cloud notice that last through an upgrade |
 //!
 //! A fault counts as injected only after its effect was observed: for example, a process exited, a
@@ -33,7 +34,9 @@ mod partition;
 mod pause;
 mod power;
 mod restart;
+mod slow_snapshot;
 mod snapshots;
+mod surroundings;
 mod test_cluster;
 mod upgrade;
 mod work_in_progress;

@@ -71,7 +71,10 @@ async fn first_after(cluster: &TestCluster, index: usize, before: u64) -> Result
     .await
 }
 
-async fn last_in_snapshot(cluster: &TestCluster, index: usize) -> Result<u64, ChaosError> {
+pub(super) async fn last_in_snapshot(
+    cluster: &TestCluster,
+    index: usize,
+) -> Result<u64, ChaosError> {
     let address = cluster.group.address(index);
     let metric = http::get(&cluster.host, address, "/metrics", LIMIT).await.and_then(|answer| {
         let value = answer.body.lines().find_map(|line| line.strip_prefix(METRIC));

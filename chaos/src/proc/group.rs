@@ -138,6 +138,11 @@ impl Group {
         &self.members[index].paths.peer_reach
     }
 
+    /// Returns the address of the peer port of replica `index`, without a proxy.
+    pub(crate) fn peer_listen_address(&self, index: usize) -> &str {
+        &self.members[index].paths.peer_address
+    }
+
     /// Returns the process ID of replica `index`, or `None` if it is not running.
     pub fn process_id(&self, index: usize) -> Option<u32> {
         self.members[index].process.id()

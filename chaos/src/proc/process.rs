@@ -210,7 +210,7 @@ impl Process {
         log_tail(&self.log)
     }
 
-    fn signal(&self, signal: Signal) -> Result<(), ChaosError> {
+    pub(crate) fn signal(&self, signal: Signal) -> Result<(), ChaosError> {
         let what = format!("signal {}", self.name);
         // The child has not been reaped, so its process ID cannot have been reused.
         let id = self.id().and_then(|id| i32::try_from(id).ok()).and_then(Pid::from_raw);

@@ -8,12 +8,14 @@
 //! | `scenario_run` | [`perform`](fn@perform): runs and checks one scenario |
 //! | `load` | starts and stops the workload, and collects its results |
 //! | `scaling_load` | the scaling workload for scenarios with instances |
+//! | `cordons` | checks that an XID leads to a cordon during a fault |
 //! | `convergence` | waits for a fleet to converge and collects the evidence |
 //! | `load_points` | derives throughput and latency over time from a history |
 //! | `suite` | [`suite`](fn@suite): runs many scenarios within a time limit |
 //! | `coverage` | [`coverage`](fn@coverage): the faults and invariants that a set of runs covered |
 
 mod convergence;
+mod cordons;
 mod coverage;
 mod load;
 mod load_points;

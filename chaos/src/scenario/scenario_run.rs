@@ -5,6 +5,7 @@ use serde::Serialize;
 
 use super::{
     Plan, Scenario, ScheduledFault, SuiteContext,
+    cordons::Cordons,
     load::{CheckResults, ScenarioLoad, StoppedLoad},
     load_points::load_points,
     setup,
@@ -76,15 +77,21 @@ pub async fn perform(
     seed: u64,
 ) -> Result<ScenarioRun, ChaosError> {
     let (started, started_unix_ms) = (host.clock.now(), host.clock.wall_ms());
-    let (cluster, fleet, _folder) = setup::set(host, means, scenario, seed).await?;
+    let cordons = match scenario.cordon_trials.is_empty() {
+        true => None,
+        false => Some(Cordons::listen(host).await?),
+    };
+    let (cluster, fleet, _folder) =
+        setup::set(host, means, scenario, seed, cordons.as_ref()).await?;
     let rng = SharedRng::seeded(!seed);
     let workload = ScenarioLoad::start(host, &cluster.group, scenario, &fleet, &rng).await?;
     let (records, open) = (Vec::new(), Vec::new());
     let mut run = Run { host: host.clone(), cluster, start: host.clock.now(), records, open };
     run.run_schedule(&Plan::of(scenario, seed).acts, scenario.length).await;
     let back = run.recover().await;
-    let trials = match (&workload, &scenario.load) {
-        (ScenarioLoad::Clients { workload, .. }, Some(load)) if back.is_ok() => {
+    let has_recovered = back.is_ok();
+    let mut trials = match (&workload, &scenario.load) {
+        (ScenarioLoad::Clients { workload, .. }, Some(load)) if has_recovered => {
             let trial =
                 Trial::new(host, run.cluster.group.client()?, workload.history(), load.clients);
             run.run_trials(&scenario.trials, trial).await?
@@ -101,6 +108,10 @@ pub async fn perform(
         ..ScenarioRun::default()
     };
     performance.judge(&mut run, back, stopped, scenario).await?;
+    if let Some(cordons) = cordons.filter(|_| has_recovered) {
+        trials.push(run.run_cordon_trials(&scenario.cordon_trials, cordons).await?);
+        performance.violations.append(&mut run.cluster.violations);
+    }
     performance.violations.extend(invariants::unmet(&trials));
     performance.invariants.extend(trials);
     performance.faults = run.records;
@@ -152,6 +163,27 @@ impl Run {
             results = trial.records().into();
         }
         Ok(results)
+    }
+
+    /// Checks during and after each of `faults` that an XID leads to a cordon.
+    async fn run_cordon_trials(
+        &mut self,
+        faults: &[String],
+        mut cordons: Cordons,
+    ) -> Result<InvariantRecord, ChaosError> {
+        for fault in faults {
+            self.begin(fault, Duration::ZERO).await;
+            let Some(open) = self.open.pop() else { continue };
+            let victims = &self.records[open.record].targets;
+            cordons.check_during(fault, victims, &mut self.cluster).await?;
+            self.heal(open).await;
+            if let Err(error) = self.recover().await {
+                self.cluster.violations.push(format!("no recovery after {fault}: {error}"));
+                break;
+            }
+            cordons.check(&format!("after {fault}"), &self.cluster).await?;
+        }
+        Ok(cordons.record())
     }
 
     /// Heals every fault that is due by `limit`, each at its scheduled time.

@@ -43,6 +43,10 @@ pub struct Scenario {
     /// the reported redundancy is true. Each must leave a healthy majority.
     #[serde(default)]
     pub trials: Vec<String>,
+    /// Faults that are injected one at a time after all other checks, to check that an XID still leads
+    /// to a cordon. Each must leave a healthy majority.
+    #[serde(default)]
+    pub cordon_trials: Vec<String>,
     /// Invariants for which the run must produce a result, in addition to the workload's defaults.
     #[serde(default)]
     pub invariants: Vec<String>,
@@ -183,6 +187,7 @@ impl Scenario {
             }
         }
         self.trials.iter().try_for_each(|name| check("trials", name))?;
+        self.cordon_trials.iter().try_for_each(|name| check("cordon_trials", name))?;
         if !self.trials.is_empty() && self.load.as_ref().is_none_or(|load| load.clients == 0) {
             return Err("`trials` observes writes; set `load.clients` to 1 or more".to_owned());
         }
@@ -250,7 +255,7 @@ steps:
         for entry in std::fs::read_dir(folder).unwrap() {
             let scenario = Scenario::read(&entry.unwrap().path()).unwrap();
             faults.extend(scenario.steps.iter().map(|step| step.fault.clone()));
-            faults.extend(scenario.trials.clone());
+            faults.extend(scenario.trials.iter().chain(&scenario.cordon_trials).cloned());
             faults.extend(scenario.random.iter().flat_map(|draws| draws.faults.clone()));
         }
         let missing: Vec<_> =

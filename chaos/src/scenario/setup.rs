@@ -2,7 +2,7 @@ use std::path::PathBuf;
 
 use navarch_host::SharedRng;
 
-use super::{Machines, Scenario};
+use super::{Machines, Scenario, cordons::Cordons};
 use crate::{
     error::ChaosError,
     faults::{TestCluster, WorkInProgress},
@@ -33,6 +33,7 @@ pub(super) async fn set(
     means: &SuiteContext,
     scenario: &Scenario,
     seed: u64,
+    cordons: Option<&Cordons>,
 ) -> Result<(TestCluster, RegisterFleet, tempfile::TempDir), ChaosError> {
     let folder = tempfile::tempdir().map_err(ChaosError::system("create a temporary directory"))?;
     let crash_points = folder.path().join("crash-points");
@@ -50,11 +51,13 @@ pub(super) async fn set(
     if has_cloud && scenario.steps.iter().any(|step| step.fault == WorkInProgress::NAME) {
         fleet.sections.push_str(WorkInProgress::POOLS);
     }
+    fleet.server.extend(cordons.map(|cordons| cordons.notifier.clone()));
+    let has_crash_points = has_cloud || cordons.is_some();
     let options = GroupOptions {
         replicas: scenario.replicas,
         fleet,
         cloud: has_cloud.then(|| cloud.into()),
-        environment: if has_cloud { vec![crash_variable] } else { Vec::new() },
+        environment: if has_crash_points { vec![crash_variable] } else { Vec::new() },
         linked: true,
         shim: means.shim.clone().ok(),
         ..means.group.clone()
@@ -67,7 +70,7 @@ pub(super) async fn set(
         rng: SharedRng::seeded(seed),
         other_programs: means.other_programs.clone(),
         program,
-        crash_points: has_cloud.then_some(crash_points),
+        crash_points: has_crash_points.then_some(crash_points),
         has_cloud,
         violations: Vec::new(),
         no_shim: means.shim.as_ref().err().cloned().unwrap_or_default(),

@@ -29,6 +29,10 @@ pub enum FaultSwitch {
     /// If 1, syncs make nothing durable. This simulates a faulty disk, to prove that the checks can
     /// fail.
     ForgetSyncs = 7,
+    /// The `errno` with which every write to standard error fails, or 0 to disable.
+    LogError = 8,
+    /// The extra latency of every write to standard error, in microseconds.
+    LogDelayUs = 9,
 }
 
 /// A counter that the preloaded fault injection library maintains.
@@ -52,6 +56,8 @@ pub enum Counter {
     /// The number of file operations that could not be recorded. If nonzero, a simulated power loss
     /// would be invalid.
     Unrecorded = 22,
+    /// The number of writes to standard error that failed or were delayed.
+    LogHits = 23,
 }
 
 /// The fault injection library's files for one replica: its settings, counters, log of file
