@@ -45,6 +45,11 @@ impl Journal {
         self.next_index = (used + SKIPPED_UNIT).next_multiple_of(SKIPPED_UNIT) + 1;
     }
 
+    /// Returns whether a restore can make `index` the next one.
+    pub(crate) fn may_skip_to(&self, index: u64) -> bool {
+        index > self.next_index && index % SKIPPED_UNIT == 1
+    }
+
     /// Returns the position of the first event after `index`.
     fn position_after(&self, index: u64) -> usize {
         let later = self.next_index.saturating_sub(index.saturating_add(1));

@@ -72,9 +72,12 @@ async fn new_leader_withdraws_a_termination_once_the_provider_shows_that_it_had_
     fleet.world.cloud().take_calls();
     fleet.world.cloud().script_lookups([Some(MachineState::Running); 60]);
     refuse_terminations(&mut fleet);
-    fleet.run(60).await;
+    for _ in 0..12 {
+        fleet.run(10).await;
+    }
     assert_eq!(fleet.instance_state(NODE), InstanceState::Terminating);
-    fleet.run(90).await;
+    fleet.run(10).await;
+    fleet.run(10).await;
     assert_eq!(fleet.instance_state(NODE), InstanceState::Running);
     let calls = fleet.world.cloud().take_calls();
     assert!(!calls.iter().any(|call| matches!(call, Call::Terminate(..))), "{calls:?}");

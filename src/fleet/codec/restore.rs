@@ -259,7 +259,7 @@ impl FleetState {
         let is_first = self.journal.last().is_none();
         let end = self.journal.next_index();
         let is_after_restore =
-            event.index > end && self.restored_ms > 0 && self.supports(Feature::Effects);
+            self.supports(Feature::Effects) && self.journal.may_skip_to(event.index);
         if is_first || is_after_restore {
             self.journal.set_next_index(event.index);
         } else if event.index != end {
