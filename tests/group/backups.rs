@@ -2,7 +2,7 @@ use std::{fs, path::PathBuf};
 
 use navarch::client::{
     CallOptions, Client,
-    rpc::{GetFleetStatus, RegisterNode},
+    rpc::{GetFleetStatus, ListEvents, RegisterNode},
 };
 use navarch_chaos::{
     Host,
@@ -100,7 +100,15 @@ async fn backups_continue_after_failover_and_can_be_restored() {
     let file = directory(&group, next).join(kept.last().unwrap());
     let copy = group.directory().join("copy");
     fs::copy(file, &copy).unwrap();
+    let (client, options) = (group.client().unwrap(), CallOptions::default());
+    let node = api::RegisterNodeRequest { node_id: "lost".to_owned(), ..Default::default() };
+    client.call::<RegisterNode>(node, &options).await.unwrap();
+    let events = client.call::<ListEvents>(api::ListEventsRequest::default(), &options).await;
+    let since = events.unwrap().message.events.last().unwrap().index;
     restore(&mut group, host, &copy).await;
+    let resumed = api::ListEventsRequest { since, ..Default::default() };
+    let error = client.call::<ListEvents>(resumed, &options).await.unwrap_err().to_string();
+    assert!(error.contains(&format!("event {since} is lost")), "{error}");
     let before = files(&group, 0);
     until(host, "a backup of the restored fleet", LIMIT, || async {
         let now = files(&group, 0);
@@ -108,4 +116,30 @@ async fn backups_continue_after_failover_and_can_be_restored() {
     })
     .await
     .unwrap();
+}
+
+#[tokio::test]
+async fn empty_group_pauses_if_any_replica_has_a_backup_of_an_earlier_cluster() {
+    let turn = Turn::take().await;
+    let host = &turn.host;
+    let mut group = Group::start(host, GroupOptions { fleet: fleet(), ..group() }).await.unwrap();
+    let leader = group.leader(LIMIT).await.unwrap();
+    let (client, options) = (group.client().unwrap(), CallOptions::within(LIMIT));
+    let node = api::RegisterNodeRequest { node_id: "n".to_owned(), ..Default::default() };
+    client.call::<RegisterNode>(node, &options).await.unwrap();
+    wait_for(host, &group, leader, RETAINED).await;
+    group.kill_together(&[0, 1, 2]).await.unwrap();
+    for index in 0..group.len() {
+        group.wipe(index).unwrap();
+        group.start_replica(index).unwrap();
+    }
+    let pause = until(host, "the fleet to be paused", LIMIT, || async {
+        let status = client.call::<GetFleetStatus>(api::GetFleetStatusRequest::default(), &options).await;
+        status.map_err(|error| error.to_string())?.message.pause.ok_or("not paused".to_owned())
+    });
+    let reason = pause.await.unwrap().reason;
+    let newest = files(&group, leader).into_iter().rfind(|file| file.ends_with(".snapshot"));
+    for part in [&newest.unwrap(), "navarch snapshot restore", "navarch resume"] {
+        assert!(reason.contains(part), "{reason}");
+    }
 }

@@ -89,11 +89,16 @@ fn check_refresh_settles(fleet: &Fleet) {
 }
 
 fn check_journal(state: &FleetState, applied: &Applied, last_before: u64) {
-    let indexes: Vec<u64> = state.events_since(0, usize::MAX).map(|event| event.index).collect();
-    let expected: Vec<u64> = (state.first_event_index()..=state.last_event_index()).collect();
-    assert_eq!(indexes, expected, "contiguous");
+    let events: Vec<_> = state.events_since(0, usize::MAX).collect();
+    let ends = events.first().zip(events.last()).map(|(first, last)| (first.index, last.index));
+    assert!(ends.is_none_or(|ends| ends == (state.first_event_index(), state.last_event_index())));
+    for pair in events.windows(2) {
+        let is_restore = state.level() >= 4 && pair[1].kind == "adoption-begun";
+        let step = pair[1].index.checked_sub(pair[0].index);
+        assert!(step == Some(1) || (is_restore && step > Some(1)), "not consecutive: {pair:?}");
+    }
     let returned: Vec<u64> = applied.events.iter().map(|event| event.index).collect();
-    let new: Vec<u64> = (last_before + 1..=state.last_event_index()).collect();
+    let new: Vec<u64> = events.iter().map(|event| event.index).filter(|index| *index > last_before).collect();
     assert_eq!(returned, new, "apply returns exactly the events appended to the event log");
 }
 
