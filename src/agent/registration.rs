@@ -91,7 +91,7 @@ pub(super) async fn keep(shared: &Shared, mut registered: Registered) {
 }
 
 /// Waits until the last registration is outdated: a slow-starting or possibly upgraded driver now
-/// lists the GPUs, or the number of unread GPUs or the error that blocks a repair has changed.
+/// lists more GPUs, or the number of unread GPUs or the error that blocks a repair has changed.
 async fn until_outdated(shared: &Shared, registered: &mut Registered) {
     loop {
         shared.clock.sleep(COMPARE_EVERY.max(shared.least_local_interval)).await;
@@ -99,6 +99,11 @@ async fn until_outdated(shared: &Shared, registered: &mut Registered) {
             || shared.probe.usable_unread() != registered.unread_gpus
         {
             return;
+        }
+        if (1..shared.settings().expected_gpus).contains(&registered.gpus.len())
+            && shared.probe.describe().await.is_ok_and(|all| all.len() > registered.gpus.len())
+        {
+            return registered.gpus.clear();
         }
         if (registered.gpus.is_empty() || shared.may_have_new_driver.load(Ordering::Acquire))
             && update_driver(shared, &mut registered.gpus).await

@@ -314,7 +314,11 @@ async fn wait_for_gpus(shared: &Shared, command: &NodeCommand) -> Result<String,
                 // reports.
                 let by_group = if found.is_empty() { 0 } else { gpus(command, "expected_gpus") };
                 let expected = shared.config.expected_gpus.unwrap_or(had.max(by_group));
-                if found.len() >= expected {
+                // The control plane takes a registration with too few GPUs for a fault.
+                let is_registered = !(1..by_group).contains(&shared.settings().gpus);
+                if found.len() >= expected
+                    && (is_registered || found.len() < by_group || shared.clock.now() >= until)
+                {
                     return Ok(format!("{} GPUs respond", found.len()));
                 }
                 format!("{} of {expected} GPUs respond", found.len())
