@@ -68,6 +68,7 @@ pub(crate) struct FakeCloudArguments {
 impl FakeCloudArguments {
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
         let stop = signals::stop_on_signal(&invocation.spawner)?;
+        signals::survive_hangups_without_terminal()?;
         self.parent.watch(&stop, invocation)?;
         let (dialect, ssh) = (self.dialect, self.ssh.clone());
         let options = self.into_options(invocation)?;

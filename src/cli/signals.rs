@@ -1,5 +1,5 @@
 use std::{
-    io::{self, Read as _},
+    io::{self, IsTerminal as _, Read as _},
     process,
     sync::Arc,
     time::Duration,
@@ -45,6 +45,11 @@ pub(crate) fn survive_hangups() -> Result<Signal, Failure> {
     // A handler stays installed after its stream is dropped.
     drop(listen(SignalKind::from_raw(Number::XFSZ.as_raw()))?);
     listen(SignalKind::hangup())
+}
+
+/// Does the same for a development tool, unless it has a terminal, with which it should end.
+pub(crate) fn survive_hangups_without_terminal() -> Result<(), Failure> {
+    if io::stdout().is_terminal() { Ok(()) } else { survive_hangups().map(drop) }
 }
 
 fn listen(kind: SignalKind) -> Result<Signal, Failure> {

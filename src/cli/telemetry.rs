@@ -87,6 +87,10 @@ pub(crate) fn write_in_background(format: LogFormat) {
         let is_captured = trace.status() == BacktraceStatus::Captured;
         let trace = if is_captured { format!("\n{trace}") } else { String::new() };
         crate::output::message(&format!("thread '{}' {panic}{trace}", thread.name().unwrap_or("")));
+        // Unwinding would wait for the runtime's threads, which may never end.
+        if thread.name() == Some("main") {
+            crate::signals::exit(101);
+        }
     }));
 }
 

@@ -4,12 +4,15 @@ use navarch_api::CertificateProblems;
 use navarch_cluster::Replica;
 use navarch_config::ReplicaConfig;
 use navarch_connect::listener::{PublicCertificate, TlsError};
-use navarch_host::Clock;
+use navarch_host::{Clock, Spawner};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
 /// The interval between checks for changed certificate files.
 const RELOAD_INTERVAL: Duration = Duration::from_secs(10);
+
+/// The longest wait for a read. After about twice this time, another thread tries.
+const LONGEST_READ: Duration = Duration::from_secs(320);
 
 /// Reloads the TLS certificates of the API port and the peer port while they are serving.
 #[derive(Clone, Default)]
@@ -34,19 +37,45 @@ impl Certificates {
         self,
         replica: Replica,
         timers: Clock,
+        spawner: Arc<dyn Spawner>,
         reload: Arc<Notify>,
         stop: CancellationToken,
     ) {
         let follow = async {
             loop {
                 let _ = timers.timeout(RELOAD_INTERVAL, reload.notified()).await;
-                if let Some(public) = &self.public {
-                    self.note("server.tls", public.reload().map_err(|error| error.to_string()));
+                if let Some(public) = self.public.clone() {
+                    let read = move || public.reload().map_err(|error| error.to_string());
+                    self.reload("server.tls", read, &*spawner, &timers).await;
                 }
-                self.note("cluster.tls", replica.reload_tls().map_err(|error| error.to_string()));
+                let replica = replica.clone();
+                let read = move || replica.reload_tls().map_err(|error| error.to_string());
+                self.reload("cluster.tls", read, &*spawner, &timers).await;
             }
         };
         stop.run_until_cancelled(follow).await;
+    }
+
+    /// Reads files on a thread of their own, because a read from a hung mount never ends.
+    async fn reload(
+        &self,
+        key: &'static str,
+        read: impl FnOnce() -> Result<bool, String> + Send + 'static,
+        spawner: &(dyn Spawner + 'static),
+        timers: &Clock,
+    ) {
+        let mut read = match spawner.on_thread("certificates", read) {
+            Ok(read) => read,
+            Err(error) => return self.note(key, Err(format!("cannot start a thread: {error}"))),
+        };
+        let mut patience = RELOAD_INTERVAL;
+        while patience <= LONGEST_READ {
+            if let Ok(result) = timers.timeout(patience, &mut read).await {
+                return self.note(key, result.unwrap_or(Err("the read panicked".to_owned())));
+            }
+            self.note(key, Err("a read of the files does not end; check their mount".to_owned()));
+            patience *= 2;
+        }
     }
 
     fn note(&self, key: &'static str, reloaded: Result<bool, String>) {

@@ -327,7 +327,13 @@ impl Assembly {
     fn watching(mut self, watchdog: Watchdog, certificates: Certificates) -> Self {
         let Self { host, replica, stopping, supervision, reload, .. } = &self;
         let (timers, reload) = (&host.timers, Arc::clone(reload));
-        let follow = certificates.follow(replica.clone(), timers.clone(), reload, stopping.clone());
+        let follow = certificates.follow(
+            replica.clone(),
+            timers.clone(),
+            Arc::clone(&host.spawner),
+            reload,
+            stopping.clone(),
+        );
         let watch = supervision.clone().watch_controllers(
             watchdog,
             replica.clone(),

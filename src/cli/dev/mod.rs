@@ -92,6 +92,7 @@ impl DevArguments {
         }
         let started = invocation.clock.now();
         let stop = signals::stop_on_signal(&invocation.spawner)?;
+        signals::survive_hangups_without_terminal()?;
         self.stop_later(started, &stop, invocation);
         let mut plan = Plan::new(&self.data_dir, self.replicas, self.port)?;
         let (base, folder) = self.base()?;
