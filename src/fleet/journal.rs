@@ -5,10 +5,13 @@ use navarch_proto::api::FleetEvent;
 
 use crate::limits::{MAX_EVENT_BYTES, MAX_EVENTS};
 
-/// How many event indexes a restore skips for each second since its snapshot. No group sustains that.
-const SKIPPED_PER_SECOND: u64 = 10_000;
-/// A restore skips at least this many indexes, and continues after a multiple of it.
-const SKIPPED_UNIT: u64 = 1_000_000;
+/// How many event indexes a restore skips for each millisecond since its snapshot. No group sustains
+/// that, so a second restore of the same snapshot also skips the indexes of the first.
+const SKIPPED_PER_MS: u64 = 10;
+/// A restore skips at least this many indexes.
+const LEAST_SKIPPED: u64 = 1_000_000;
+/// A restore continues after a multiple of this.
+const SKIPPED_UNIT: u64 = 1_000;
 
 /// The event log: recent fleet events, in order. The oldest are evicted first. Their indexes are
 /// consecutive, except that a restore skips those that the lost group may have used.
@@ -39,10 +42,10 @@ impl Journal {
         self.events.front().map_or(self.next_index, |event| event.index)
     }
 
-    /// Skips the indexes that a lost group may have used in `seconds`, so that none is used twice.
-    pub(crate) fn skip_lost_indexes(&mut self, seconds: u64) {
-        let used = self.next_index + seconds.min(u32::MAX.into()) * SKIPPED_PER_SECOND;
-        self.next_index = (used + SKIPPED_UNIT).next_multiple_of(SKIPPED_UNIT) + 1;
+    /// Skips the indexes that a lost group may have used in `ms`, so that none is used twice.
+    pub(crate) fn skip_lost_indexes(&mut self, ms: u64) {
+        let used = self.next_index + ms.min(1 << 42) * SKIPPED_PER_MS;
+        self.next_index = (used + LEAST_SKIPPED).next_multiple_of(SKIPPED_UNIT) + 1;
     }
 
     /// Returns whether a restore can make `index` the next one.
@@ -156,7 +159,7 @@ mod tests {
     fn restore_uses_no_index_of_the_lost_group() {
         let mut journal = Journal::default();
         (0..3).for_each(|_| drop(journal.append(event(0))));
-        journal.skip_lost_indexes(3_600);
+        journal.skip_lost_indexes(3_699_999);
         (0..2).for_each(|_| drop(journal.append(event(0))));
         let new = [38_000_001, 38_000_002];
         assert_eq!(indexes(journal.since(2, 2)), [3, new[0]]);

@@ -11,7 +11,10 @@ use navarch_chaos::{
 };
 use navarch_proto::api;
 
-use crate::group::{LIMIT, Turn, group, restore::restore};
+use crate::group::{
+    LIMIT, Turn, group,
+    restore::{assert_ends, navarch, restore},
+};
 
 /// Number of backup files that each replica retains.
 const RETAINED: usize = 3;
@@ -106,9 +109,8 @@ async fn backups_continue_after_failover_and_can_be_restored() {
     let events = client.call::<ListEvents>(api::ListEventsRequest::default(), &options).await;
     let since = events.unwrap().message.events.last().unwrap().index;
     restore(&mut group, host, &copy).await;
-    let resumed = api::ListEventsRequest { since, ..Default::default() };
-    let error = client.call::<ListEvents>(resumed, &options).await.unwrap_err().to_string();
-    assert!(error.contains(&format!("event {since} is lost")), "{error}");
+    let resume = ["events", "--follow", "--since", &since.to_string()];
+    assert_ends(&navarch(&group, &resume).await, 1, &format!("event {since} is lost"));
     let before = files(&group, 0);
     until(host, "a backup of the restored fleet", LIMIT, || async {
         let now = files(&group, 0);
@@ -134,7 +136,8 @@ async fn empty_group_pauses_if_any_replica_has_a_backup_of_an_earlier_cluster() 
         group.start_replica(index).unwrap();
     }
     let pause = until(host, "the fleet to be paused", LIMIT, || async {
-        let status = client.call::<GetFleetStatus>(api::GetFleetStatusRequest::default(), &options).await;
+        let status =
+            client.call::<GetFleetStatus>(api::GetFleetStatusRequest::default(), &options).await;
         status.map_err(|error| error.to_string())?.message.pause.ok_or("not paused".to_owned())
     });
     let reason = pause.await.unwrap().reason;

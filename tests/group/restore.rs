@@ -96,7 +96,7 @@ async fn recorded(client: &Client) -> BTreeSet<String> {
 }
 
 /// Runs the CLI and returns its exit code, stdout and stderr.
-async fn navarch(group: &Group, arguments: &[&str]) -> (i32, String, String) {
+pub(crate) async fn navarch(group: &Group, arguments: &[&str]) -> (i32, String, String) {
     let output = Command::new(env!("CARGO_BIN_EXE_navarch"))
         .args(["--server", &group.addresses().join(",")])
         .args(arguments)
@@ -108,7 +108,7 @@ async fn navarch(group: &Group, arguments: &[&str]) -> (i32, String, String) {
     (output.status.code().unwrap_or(-1), text(&output.stdout), text(&output.stderr))
 }
 
-fn assert_ends(ended: &(i32, String, String), code: i32, part: &str) {
+pub(crate) fn assert_ends(ended: &(i32, String, String), code: i32, part: &str) {
     let cli_output = format!("{}{}", ended.1, ended.2);
     assert!(ended.0 == code && cli_output.contains(part), "code {code}, {part:?}: {ended:?}");
 }

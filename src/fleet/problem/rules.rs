@@ -42,7 +42,7 @@ pub(super) fn problems(fleet: &FleetState, now: LogTime) -> Vec<Problem> {
     }
     all.extend(fleet.automatic_pause().map(|pause| {
         let text = format!("the fleet is paused, because {}", pause.reason);
-        Problem::new(ProblemKind::EarlierCluster, "", text, "navarch status")
+        Problem::new(ProblemKind::EarlierCluster, "", text, "navarch snapshot restore --help")
     }));
     all.extend(old_backup(fleet, now));
     all.extend(failing_rules(fleet, now));

@@ -96,8 +96,8 @@ impl EarlierCluster {
 
 async fn pause(leader: &LeaderSession, evidence: &str, report: &mut Report) {
     let reason = format!(
-        "this replica group is empty, but {evidence}. To continue that cluster, stop the replicas \
-         and run `navarch snapshot restore`. To start anew, and leave its machines alone, run \
+        "this replica group is empty, but {evidence}. To continue that cluster, stop the replicas, \
+         empty their data directories, and run `navarch snapshot restore`, as in the runbook. To start anew, and leave its machines alone, run \
          `navarch resume`"
     );
     // A new group reaches that level within seconds.

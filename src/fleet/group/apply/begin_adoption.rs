@@ -34,8 +34,7 @@ pub(crate) fn apply(
         adopted: 0,
     };
     if state.supports(Feature::Effects) {
-        let seconds = proposal.restored_ms.saturating_sub(context.now.as_ms()) / 1_000;
-        state.journal.skip_lost_indexes(seconds);
+        state.journal.skip_lost_indexes(proposal.restored_ms.saturating_sub(context.now.as_ms()));
     }
     let event = Event::new(EventKind::AdoptionBegun, Subject::Fleet)
         .reason(wording!(state.level(), adopt_mode_began()))
