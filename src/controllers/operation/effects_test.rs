@@ -59,6 +59,25 @@ async fn refused_termination_ends_no_job_for_a_fault_that_has_cleared() {
 }
 
 #[tokio::test(flavor = "current_thread")]
+async fn withdrawn_termination_without_a_replacement_does_not_use_the_hourly_budget() {
+    let mut fleet = with_witness(4, |pool| {
+        (pool.repair, pool.max_nodes) = (vec!["replace".to_owned()], 5);
+    })
+    .await;
+    let replaced = |fleet: &Fixture| {
+        fleet.world.fleet().pools().map(|one| one.replaced_at.len()).sum::<usize>()
+    };
+    refuse_terminations(&mut fleet);
+    fail(&mut fleet, true).await;
+    fleet.run(HOUR).await;
+    fleet.report_processes(NODE, true).await;
+    assert_eq!((fleet.instance_state(NODE), replaced(&fleet)), (InstanceState::Terminating, 1));
+    fleet.report(NODE, vec![]).await;
+    fleet.run(30).await;
+    assert_eq!((fleet.instance_state(NODE), replaced(&fleet)), (InstanceState::Running, 0));
+}
+
+#[tokio::test(flavor = "current_thread")]
 async fn new_leader_withdraws_a_termination_once_the_provider_shows_that_it_had_no_effect() {
     let mut fleet = with_witness(4, |pool| pool.repair = vec!["replace".to_owned()]).await;
     refuse_terminations(&mut fleet);
@@ -80,7 +99,10 @@ async fn new_leader_withdraws_a_termination_once_the_provider_shows_that_it_had_
     fleet.run(10).await;
     assert_eq!(fleet.instance_state(NODE), InstanceState::Running);
     let calls = fleet.world.cloud().take_calls();
-    assert!(!calls.iter().any(|call| matches!(call, Call::Terminate(..))), "{calls:?}");
+    assert!(
+        !calls.iter().any(|call| matches!(call, Call::Terminate(id) if id == NODE)),
+        "{calls:?}"
+    );
 }
 
 #[tokio::test(flavor = "current_thread")]

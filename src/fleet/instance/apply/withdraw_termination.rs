@@ -8,7 +8,7 @@ use crate::{
     node::model::Node,
     operation::{
         apply::{lifecycle::edit, results},
-        model::Step,
+        model::{Cause, Step},
     },
     outcome::Refusal,
     proposal::shared,
@@ -65,7 +65,22 @@ pub(crate) fn apply(
     for uuid in own.map(|(uuid, _)| uuid.clone()).collect::<Vec<_>>() {
         state.given_up_gpus.remove(&uuid);
     }
+    let cause = node.operation().map(|operation| operation.cause);
+    if matches!(cause, Some(Cause::Fault | Cause::Unreachable)) && instance.replaced_by.is_none() {
+        uncount_replacement(state, &instance);
+    }
     edit(state, node.id.as_str(), |lifecycle| lifecycle.terminates_if_free = false);
     results::postpone(state, context, &node, &reason, 0);
     Ok(shared::accepted_instance(state, id))
+}
+
+/// Returns a replacement that has not happened to the pool's hourly budget.
+fn uncount_replacement(state: &mut FleetState, instance: &Instance) {
+    let Some(pool) = state.pools.get(instance.pool.as_str()) else { return };
+    let Some(own) = pool.replaced_at.iter().rposition(|at| *at <= instance.state_since) else {
+        return;
+    };
+    let mut pool = (**pool).clone();
+    pool.replaced_at.remove(own);
+    state.pools.insert(pool.name.clone(), std::sync::Arc::new(pool));
 }
