@@ -37,7 +37,8 @@ impl FleetState {
     /// Returns the permit for a command, or `None` if the command is an operator's, or ends no work.
     #[doc(hidden)]
     pub fn command_permit(&self, command: &NodeCommand, now: LogTime) -> Option<CommandPermit> {
-        let node = self.node(command.node_id.as_str())?;
+        let node =
+            self.node(command.node_id.as_str()).filter(|_| crate::JobRule::Permit.is_enforced())?;
         let operation = node.operation().filter(|one| one.command.as_ref() == Some(&command.id));
         let Some(operation) = operation else {
             // Below feature level 4, the command of a node that was lost stays queued.

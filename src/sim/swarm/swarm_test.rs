@@ -97,6 +97,16 @@ fn disabling_any_safety_check_on_node_disruption_causes_an_invariant_violation()
 }
 
 #[test]
+#[cfg(debug_assertions)]
+fn old_agent_reboots_a_busy_machine_for_a_cleared_fault_only_if_it_counts_its_own_deadline() {
+    let scenario = Scenario::from_yaml(include_str!("scenarios/old-agent.yaml")).unwrap();
+    let run = || Swarm::default().run(&scenario).unwrap().violation;
+    assert_eq!(run(), None);
+    let violation = navarch_fleet::JobRule::Permit.while_removed(run).expect("no violation");
+    assert_eq!(violation.invariant, Invariant::JobsSurvive, "{violation}");
+}
+
+#[test]
 fn each_known_failure_still_violates_its_invariant() {
     let swarm = Swarm::default();
     for text in documents(KNOWN_FAILURES) {

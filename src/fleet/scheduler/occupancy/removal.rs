@@ -14,6 +14,8 @@ pub enum JobRule {
     Alert,
     /// A plan applies only to the revision of the node for which it was made.
     Revision,
+    /// Only the leader permits the end of a job. Without this, an agent counts its own deadline.
+    Permit,
 }
 
 #[cfg(debug_assertions)]

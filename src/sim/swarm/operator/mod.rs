@@ -188,7 +188,7 @@ impl Context<'_> {
             let kept = fleet.node(&machine.id).is_some_and(|node| node.health.latched);
             machine.override_findings_from(usize::from(kept));
         }
-        self.plane.raise_level(fleet.level() + 1)
+        self.plane.raise_level((fleet.level() + 1).min(navarch_fleet::HIGHEST_LEVEL))
     }
 
     fn node_command(&mut self, command: &Command, target: usize) -> Option<usize> {
