@@ -57,6 +57,7 @@ pub use self::{
     run::FullRun,
     scenario::trace::FaultChange,
     training::strategy::{spare_variants, variants},
+    world::work::WorkTotals,
 };
 #[allow(deprecated, reason = "released name")]
 pub use self::{run::Done, scenario::built_in::Shipped};

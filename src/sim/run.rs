@@ -10,6 +10,7 @@ use super::{
     snapshot::{EventLog, Snapshot},
     target::SimulationTarget,
     verdicts::{TrackedAssertion, Verdict},
+    world::work::WorkTotals,
 };
 
 /// Interval between assertion checks, in milliseconds.
@@ -88,6 +89,9 @@ pub struct FullRun {
     /// The cost of failures to training jobs, or `None` if the scenario has no jobs.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub jobs: Option<Losses>,
+    /// What each pool with a `work` step paid and served, by pool name.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub work: BTreeMap<String, WorkTotals>,
     /// Cumulative GPU-hours lost at each sample. Empty if the scenario has no jobs.
     #[serde(skip)]
     pub(super) lost: Vec<GpuHoursLost>,
@@ -95,7 +99,7 @@ pub struct FullRun {
 
 impl From<Run> for FullRun {
     fn from(run: Run) -> Self {
-        Self { run, dollars_accounted: None, jobs: None, lost: Vec::new() }
+        Self { run, dollars_accounted: None, jobs: None, work: BTreeMap::new(), lost: Vec::new() }
     }
 }
 
@@ -218,7 +222,7 @@ pub(super) async fn play(
         journal: excerpt,
         journal_left_out,
     };
-    Ok(FullRun { run, dollars_accounted: last.accounted, jobs: last.losses, lost })
+    Ok(FullRun { run, dollars_accounted: last.accounted, jobs: last.losses, work: last.work, lost })
 }
 
 fn sample(at_ms: u64, now: &Snapshot) -> Sample {

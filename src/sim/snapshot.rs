@@ -3,7 +3,7 @@ use std::collections::BTreeMap;
 use navarch_proto::api::FleetEvent;
 use prost::Message as _;
 
-use super::losses::Losses;
+use super::{losses::Losses, world::work::WorkTotals};
 
 /// The observed state of a fleet at one point in time.
 #[derive(Clone, Debug, Default)]
@@ -20,6 +20,8 @@ pub(super) struct Snapshot {
     pub(super) accounted: Option<f64>,
     /// The jobs' losses from failures so far. `None` if the scenario has no jobs.
     pub(super) losses: Option<Losses>,
+    /// What each pool that has had work has paid and served.
+    pub(super) work: BTreeMap<String, WorkTotals>,
     /// Launch requests that produced more than one machine.
     pub(super) duplicate_launches: Vec<String>,
 }

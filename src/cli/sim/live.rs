@@ -47,9 +47,10 @@ pub(super) struct LiveArguments {
 impl LiveArguments {
     /// Rejects scenarios that live mode does not support or that exceed `--longest`.
     pub(super) fn check(&self, scenario: &Scenario) -> Result<(), Failure> {
-        if scenario.has_jobs() {
+        if scenario.has_jobs() || scenario.has_work() {
+            let part = if scenario.has_jobs() { "`jobs` section" } else { "`work` step" };
             return Err(Failure::usage(format!(
-                "scenario {} has a `jobs` section, which live mode does not support",
+                "scenario {} has a {part}, which live mode does not support",
                 scenario.name
             ))
             .help("omit --live"));

@@ -178,7 +178,7 @@ fn verdict(runs: &[FullRun]) -> Result<(), Failure> {
 }
 
 fn show(
-    FullRun { run, jobs, .. }: &FullRun,
+    FullRun { run, jobs, work, .. }: &FullRun,
     took: f64,
     invocation: &mut Invocation,
 ) -> Result<(), Failure> {
@@ -220,6 +220,9 @@ fn show(
         .collect();
     let screen = invocation.printer.screen();
     invocation.printer.line(&head)?;
+    for (pool, totals) in work {
+        invocation.printer.line(&format!("pool {pool}: {totals}"))?;
+    }
     if let Some(losses) = jobs {
         invocation.printer.line(&compare::table([(run.scenario.clone(), *losses)], invocation))?;
     }

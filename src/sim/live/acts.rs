@@ -25,6 +25,7 @@ impl LiveScene<'_> {
                 self.clouds.loads.begin(&load.pool, (load.to, load.over_ms), self.clock.wall_ms());
                 Ok(String::new())
             }
+            Step::Work(_) => return Err("live mode does not support `work`".to_owned()),
             Step::Queue(queue) => {
                 let request = ReportPoolMetricsRequest {
                     pool: queue.pool.clone(),
@@ -33,9 +34,8 @@ impl LiveScene<'_> {
                     utilization: None,
                     ttl_ms: queue.ttl_ms,
                 };
-                let reported =
-                    self.operator.call::<ReportPoolMetrics>("report the pool metrics", request);
-                reported.await.map(|_| String::new())
+                let call = self.operator.call::<ReportPoolMetrics>("report the metrics", request);
+                call.await.map(|_| String::new())
             }
             Step::Fail(choice, failure) => self.fail(choice, failure).await,
             Step::Revive(choice) => self.revive(choice).await,

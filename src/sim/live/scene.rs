@@ -121,6 +121,7 @@ impl SimulationTarget for LiveScene<'_> {
             spending: total.spending,
             accounted: None,
             losses: None,
+            work: std::collections::BTreeMap::new(),
             duplicate_launches: total.duplicate_launches,
         })
     }

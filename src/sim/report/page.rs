@@ -36,6 +36,7 @@ pub(super) fn render(full: &FullRun) -> String {
                 h1 { (run.scenario) }
                 p { (run.description) }
                 (summary(run))
+                @for (pool, totals) in &full.work { p { "Pool " (pool) ": " (totals) "." } }
                 (assertions(run))
                 h2 { "Fleet over time" }
                 @if !full.lost.is_empty() { (gpu_hours_lost(full)) }

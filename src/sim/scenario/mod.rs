@@ -3,6 +3,7 @@
 pub(super) mod assertion;
 pub(super) mod built_in;
 pub(super) mod configuration;
+pub(super) mod rates;
 pub(super) mod read;
 pub(super) mod step;
 pub(super) mod trace;
@@ -120,6 +121,12 @@ impl Scenario {
         self.training.is_some()
     }
 
+    /// Returns whether the scenario has a `work` step, which only fast mode supports.
+    #[doc(hidden)]
+    pub fn has_work(&self) -> bool {
+        self.timeline.iter().any(|mark| matches!(mark.step, Step::Work(_)))
+    }
+
     /// Counts the faults by symptom and lists the unknown ones, if the scenario replays a trace.
     #[doc(hidden)]
     pub fn trace_summary(&self) -> Option<String> {
@@ -137,6 +144,7 @@ impl Scenario {
         let applied = self.timeline.iter().filter_map(|mark| match &mark.step {
             Step::Apply(config, _) => Some(&**config),
             Step::Load(_)
+            | Step::Work(_)
             | Step::Queue(_)
             | Step::Fail(..)
             | Step::Revive(_)

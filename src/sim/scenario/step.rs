@@ -1,16 +1,18 @@
-use std::fmt;
+use std::{fmt, sync::Arc};
 
 use navarch_config::format_millis;
 use navarch_fleet::RepairAction;
 use navarch_provider::fake::CloudFault;
 
-use super::configuration::Configuration;
+use super::{configuration::Configuration, rates::Rates};
 
 /// An action in a scenario's timeline.
 #[derive(Clone, Debug)]
 pub(crate) enum Step {
     /// Changes the GPU utilization of a pool.
     Load(Load),
+    /// Gives a pool requests, which its machines share.
+    Work(Work),
     /// Reports job queue metrics for a pool.
     Queue(Queue),
     /// Injects a failure into agents or machines.
@@ -61,6 +63,17 @@ pub(crate) struct Load {
     /// Duration of the ramp to the final utilization, in milliseconds. With 0, the change is
     /// immediate.
     pub(crate) over_ms: u64,
+}
+
+/// The requests that a pool must serve.
+#[derive(Clone, Debug)]
+pub(crate) struct Work {
+    pub(crate) pool: String,
+    pub(crate) rates: Arc<Rates>,
+    /// The trace's file or the constant rate, for the timeline.
+    pub(crate) source: String,
+    /// The requests per second that fully load one machine.
+    pub(crate) per_node: f64,
 }
 
 /// Job queue metrics for a pool. Omitted values keep their previously reported value.
@@ -141,6 +154,9 @@ impl fmt::Display for Step {
             Self::Load(Load { pool, to, over_ms: 0 }) => write!(formatter, "load {pool} {to} %"),
             Self::Load(Load { pool, to, over_ms }) => {
                 write!(formatter, "load {pool} to {to} % over {}", format_millis(*over_ms))
+            }
+            Self::Work(Work { pool, source, per_node, .. }) => {
+                write!(formatter, "work for {pool}: {source}, {per_node} per node")
             }
             Self::Queue(Queue { pool, depth, pending, .. }) => {
                 write!(formatter, "report metrics of {pool}:")?;

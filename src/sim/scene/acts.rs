@@ -11,7 +11,10 @@ use navarch_proto::fleet::{
 use navarch_store::ProposeError;
 
 use super::Scene;
-use crate::scenario::step::{CapacityOutage, Choice, Failure, Step};
+use crate::{
+    scenario::step::{CapacityOutage, Choice, Failure, Step},
+    world::cloud::Cloud,
+};
 
 /// The reason recorded in the event log for a scenario's operator actions.
 const REASON: &str = "by the scenario";
@@ -24,6 +27,11 @@ impl Scene {
             Step::Load(load) => {
                 let now_ms = self.replica.store.clock().wall_ms();
                 self.agents.loads.begin(&load.pool, (load.to, load.over_ms), now_ms);
+                self.work.lock().end(&load.pool);
+                Ok(String::new())
+            }
+            Step::Work(work) => {
+                self.work.lock().begin(work, self.now_ms);
                 Ok(String::new())
             }
             Step::Queue(queue) => {
@@ -41,11 +49,7 @@ impl Scene {
             Step::CapacityOutage(outage) => self.set_capacity_outage(outage, true),
             Step::CapacityOutageEnds(outage) => self.set_capacity_outage(outage, false),
             Step::CloudFault { provider, fault } => {
-                let cloud = self
-                    .clouds
-                    .get(provider)
-                    .ok_or("the timeline step names a provider that is not in the scenario")?;
-                cloud.set_fault(*fault);
+                self.cloud(provider)?.set_fault(*fault);
                 Ok(String::new())
             }
             Step::Cordon(choice) => self.cordon(choice).await,
@@ -141,12 +145,14 @@ impl Scene {
 
     fn set_capacity_outage(&self, outage: &CapacityOutage, dry: bool) -> Result<String, String> {
         let CapacityOutage { provider, instance_type } = outage;
-        let cloud = self
-            .clouds
-            .get(provider)
-            .ok_or("the timeline step names a provider that is not in the scenario")?;
-        cloud.set_capacity_outage(instance_type.as_deref(), dry);
+        self.cloud(provider)?.set_capacity_outage(instance_type.as_deref(), dry);
         Ok(String::new())
+    }
+
+    fn cloud(&self, provider: &str) -> Result<&Arc<Cloud>, &'static str> {
+        self.clouds
+            .get(provider)
+            .ok_or("the timeline step names a provider that is not in the scenario")
     }
 
     /// Randomly selects nodes of a pool from those that match the predicate.

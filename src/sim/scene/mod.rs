@@ -9,14 +9,14 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 use async_trait::async_trait;
 use navarch_controllers::{Notifiers, Providers};
 use navarch_fleet::{FleetState, LogTime, Node, dollars};
-use navarch_host::{Clock, FakeClock, SharedRng, SystemSpawner};
+use navarch_host::{Clock, FakeClock, Mutex, SharedRng, SystemSpawner};
 use navarch_notify::NotificationTargets;
 use navarch_proto::{
     api::FleetEvent,
     fleet::{ApplyFleetSpec, FleetSpec, proposal::Kind},
 };
 use navarch_provider::Provider;
-use navarch_scaling::metrics_source::{Pushed, Sources};
+use navarch_scaling::metrics_source::{Pushed, Sources, in_service};
 use navarch_store::{
     Author, Committed, FleetMachine, ProposeError,
     leader::{Leader, LeaderParts, Reports},
@@ -38,6 +38,7 @@ use super::{
         cloud::{Cloud, SharedContext},
         cost_report::CostReport,
         hardware::SharedHardware,
+        work::{Machines, SharedWork},
     },
 };
 
@@ -66,6 +67,7 @@ pub(super) struct Scene {
     now_ms: u64,
     stop: CancellationToken,
     workload: Option<Workload>,
+    work: Mutex<SharedWork>,
     invariants: SpareInvariants,
 }
 
@@ -102,6 +104,7 @@ impl Scene {
         let scene = Self {
             replica: Replica::new(Box::new(machine), views, clock, spawner, rng(5)),
             workload,
+            work: Mutex::default(),
             invariants: SpareInvariants::default(),
             time,
             agents,
@@ -194,6 +197,19 @@ impl Scene {
         );
     }
 
+    /// Lets the machines that are in service share their pool's work for one tick.
+    fn share_work(&self, tick_ms: u64) {
+        let fleet = self.fleet();
+        let serves =
+            |node: &&Arc<Node>| in_service(node) && self.agents.can_serve(node.id.as_str());
+        let machines = |pool: &str| Machines {
+            paid: self.bills.billed(pool),
+            serving: fleet.nodes_in_pool(pool).filter(serves).map(|_| 1).sum(),
+        };
+        let shares = self.work.lock().serve(self.now_ms, tick_ms, machines);
+        *self.agents.shares.lock() = shares;
+    }
+
     /// Returns the mean GPU utilization of the given nodes, ignoring nodes that report none.
     fn utilization<'a>(
         &self,
@@ -237,6 +253,7 @@ impl SimulationTarget for Scene {
             let tick = TICK_MS.min(at_ms - self.now_ms);
             self.time.advance(Duration::from_millis(tick)).await;
             self.now_ms += tick;
+            self.share_work(tick);
             self.deliver_agent_messages().await;
             self.run_agent_commands().await?;
             self.invariants.check(&self.fleet());
@@ -250,6 +267,7 @@ impl SimulationTarget for Scene {
     fn idle_ms(&self) -> u64 {
         self.workload
             .as_ref()
+            .filter(|_| self.work.lock().is_empty())
             .map_or(0, |workload| workload.idle_ms(&self.fleet(), self.start_ms + self.now_ms))
     }
 
@@ -287,6 +305,7 @@ impl SimulationTarget for Scene {
             accounted: Some(dollars(fleet.spending((0, u32::MAX), now).values().sum())),
             duplicate_launches: total.duplicate_launches,
             losses: self.workload.as_ref().map(Workload::losses),
+            work: self.work.lock().totals(),
         })
     }
 

@@ -36,6 +36,8 @@ pub(crate) struct Agents {
     agents: Mutex<BTreeMap<String, Agent>>,
     /// The simulated GPU load of each pool.
     pub(crate) loads: Loads,
+    /// The utilization of the pools that share work, which replaces their load.
+    pub(crate) shares: Mutex<BTreeMap<String, f64>>,
     /// Maps a provider's name to the name that its agents report, where the two differ.
     names: BTreeMap<String, String>,
     rng: SharedRng,
@@ -71,7 +73,13 @@ pub(crate) enum AgentMessage {
 impl Agents {
     /// Creates an empty set of agents.
     pub(crate) fn new(names: BTreeMap<String, String>, rng: SharedRng) -> Arc<Self> {
-        Arc::new(Self { agents: Mutex::default(), loads: Loads::default(), names, rng })
+        Arc::new(Self {
+            agents: Mutex::default(),
+            loads: Loads::default(),
+            shares: Mutex::default(),
+            names,
+            rng,
+        })
     }
 
     /// Returns all agent messages that are due at `now_ms`, ordered by node ID.
@@ -134,6 +142,7 @@ impl Agents {
     fn metrics(&self, agent: &Agent, now_ms: u64) -> NodeMetrics {
         let busy = self.loads.of(agent.pool(), now_ms)
             + UTILIZATION_JITTER * (2.0 * self.rng.share() - 1.0);
+        let busy = self.shares.lock().get(agent.pool()).copied().unwrap_or(busy);
         let utilization_percent = if agent.idle { 0.0 } else { busy.clamp(0.0, 100.0) };
         let gpu = GpuMetrics { utilization_percent, ..GpuMetrics::default() };
         NodeMetrics { gpu_metrics: vec![gpu], ..NodeMetrics::default() }
@@ -196,6 +205,11 @@ impl Agents {
         let agents = self.lock();
         let agent = agents.get(id).filter(|agent| !agent.stop.is_cancelled())?;
         Some(!agent.silent && agent.fault.is_none())
+    }
+
+    /// Returns whether the node's machine runs, and has no fault but a silent agent.
+    pub(crate) fn can_serve(&self, id: &str) -> bool {
+        self.lock().get(id).is_some_and(|one| !one.stop.is_cancelled() && one.fault.is_none())
     }
 
     /// Returns whether the node has a running agent that is not silent.

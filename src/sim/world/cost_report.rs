@@ -80,6 +80,11 @@ impl CostReport {
         }
     }
 
+    /// Returns how many machines of a pool are being billed.
+    pub(crate) fn billed(&self, pool: &str) -> u32 {
+        self.lock().live.get(pool).copied().unwrap_or(0)
+    }
+
     /// Returns the totals as of `now_ms`.
     pub(crate) fn total(&self, now_ms: u64) -> Total {
         let records = self.lock();

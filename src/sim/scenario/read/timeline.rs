@@ -1,4 +1,4 @@
-use std::path::Path;
+use std::{path::Path, sync::Arc};
 
 use navarch_config::{Section, Zero, format_millis};
 use navarch_fleet::RepairAction;
@@ -7,12 +7,14 @@ use navarch_provider::fake::CloudFault;
 use super::{configuration, names::Names};
 use crate::scenario::{
     TimedStep,
-    step::{CapacityOutage, Choice, Count, Failure, Load, Queue, Step},
+    rates::{MAX_NUMBER, Rates},
+    step::{CapacityOutage, Choice, Count, Failure, Load, Queue, Step, Work},
 };
 
-const KEYS: [&str; 18] = [
+const KEYS: [&str; 19] = [
     "at",
     "load",
+    "work",
     "queue",
     "fail",
     "revive",
@@ -95,6 +97,7 @@ fn step(mark: &Section<'_>, names: &Names, folder: &Path) -> Option<Step> {
     };
     match key {
         "load" => load(mark, names),
+        "work" => work(mark, names, folder),
         "queue" => queue(mark, names),
         "fail" => fail(mark, names),
         "revive" => Some(Step::Revive(choice(mark, "revive", names)?)),
@@ -136,6 +139,26 @@ fn load(mark: &Section<'_>, names: &Names) -> Option<Step> {
     let to = load.number("to", 0.0..=100.0);
     let over_ms = load.duration_ms("over", Zero::Allowed).unwrap_or(0);
     Some(Step::Load(Load { pool: pool?, to: to?, over_ms }))
+}
+
+fn work(mark: &Section<'_>, names: &Names, folder: &Path) -> Option<Step> {
+    let work = mark.section("work", &["pool", "trace", "rate", "per_node"])?;
+    let pool = names.pool(&work, "pool");
+    if !work.has("per_node") {
+        work.missing("per_node", "25");
+    }
+    let per_node = work.number("per_node", 0.000_001..=MAX_NUMBER);
+    let (rates, source) = if !work.has("rate") {
+        let file = work.required_text("trace", "load.csv")?;
+        (Rates::load(&folder.join(&file)).map_err(|why| work.problem("trace", why)).ok()?, file)
+    } else if work.has("trace") {
+        work.problem("rate", "`rate` cannot be combined with `trace`; keep one of them");
+        return None;
+    } else {
+        let rate = work.number("rate", 0.0..=MAX_NUMBER)?;
+        (Rates::constant(rate), format!("{rate} requests per second"))
+    };
+    Some(Step::Work(Work { pool: pool?, rates: Arc::new(rates), source, per_node: per_node? }))
 }
 
 fn queue(mark: &Section<'_>, names: &Names) -> Option<Step> {
