@@ -51,7 +51,7 @@ built_in_scenarios! {
     bad_health_check basic_fleet buggy_jobs capacity_drought cordon_and_drain fault_of_a_rack
     full_reservation gpu_beyond_repair gpu_failure gpu_reset image_too_slow live_smoke
     paused_replacement places_of_a_rack queue_burst refusing_provider scaled_by_mistake
-    scheduled_day thousand_nodes warm_spares window_ends
+    scheduled_day shared_work thousand_nodes warm_spares window_ends
 }
 
 fn assert_scenario_passes(name: &str) {

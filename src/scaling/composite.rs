@@ -2,82 +2,73 @@ use navarch_proto::fleet::Composite;
 
 use super::{
     decision::{Cause, Decision},
-    demand::why_unknown,
-    view::PoolView,
+    view::{Limits, PoolView},
 };
 
 /// Returns the maximum, minimum or average (rounded down) of the member strategies' targets.
-/// Members without data are ignored, and if none has data the target is kept. A scheduled member's
-/// limits apply only to that member. While the scheduler's demand is unknown, only the minimum can
-/// lower the target, because no demand could raise that result.
+///
+/// A member without data has no vote. It may be the one that needs the machines, so only a minimum
+/// lowers the target meanwhile. The members' limits are combined like their targets, so that a
+/// schedule window bypasses cooldowns as it does alone. So does a lack of healthy nodes.
 pub(super) fn decide(composite: &Composite, view: &PoolView) -> Decision {
-    let members = composite.autoscalers.iter().map(|member| super::decide(member, view));
-    let (votes, without_data): (Vec<Decision>, Vec<Decision>) =
-        members.partition(|vote| vote.cause != Cause::NoData);
-    let member_count = composite.autoscalers.len();
-    if votes.is_empty() {
-        let missing: Vec<&str> = without_data.iter().map(Decision::missing).collect();
-        let missing = missing.join("; ");
-        return Decision::no_data(
-            view,
-            &format!("none of the {member_count} scaling strategies has data [{missing}]"),
-        );
-    }
-    let targets = votes.iter().map(|vote| vote.target);
-    let wanted = match composite.mode.as_str() {
-        "min" => targets.min(),
-        "avg" => average(&votes),
-        _ => targets.max(),
-    };
-    let mut wanted = wanted.unwrap_or(view.target);
     let mode = match composite.mode.as_str() {
         mode @ ("min" | "avg") => mode,
         _ => "max",
     };
-    if mode != "min"
-        && wanted < view.target
-        && let Some(why) = composite.autoscalers.iter().find_map(why_unknown)
-    {
-        return Decision::no_data(view, why);
+    let members: Vec<_> =
+        composite.autoscalers.iter().map(|one| super::decide(one, view)).collect();
+    let of_members = |value: &dyn Fn(&Decision) -> u32| {
+        combine(mode, members.iter().map(value)).map(|nodes| view.limits.clamp(nodes))
+    };
+    let limits = of_members(&|one| one.limits.min).zip(of_members(&|one| one.limits.max));
+    let limits = limits.map_or(view.limits, |(min, max)| Limits { min, max });
+    let inner = &PoolView { limits, ..view.clone() };
+    let (votes, without_data): (Vec<_>, Vec<_>) =
+        members.iter().partition(|vote| vote.cause != Cause::NoData);
+    let missing = without_data.iter().map(|one| one.missing()).collect::<Vec<_>>().join("; ");
+    let Some(wanted) = combine(mode, votes.iter().map(|vote| vote.target)) else {
+        let count = members.len();
+        let missing = format!("none of the {count} scaling strategies has data [{missing}]");
+        return Decision::no_data(inner, &missing);
+    };
+    if mode != "min" && wanted < view.target && !without_data.is_empty() {
+        return Decision::no_data(inner, &missing);
     }
-    let abstained = match member_count - votes.len() {
+    let abstained = match without_data.len() {
         0 => String::new(),
         count => format!(", {count} without data"),
     };
     let reasons: Vec<&str> = votes.iter().map(|vote| vote.reason.as_str()).collect();
-    let mut metrics = format!("{mode} of [{}]{abstained}", reasons.join("; "));
-    // A schedule window's minimum is known even if its fallback strategy has no data.
-    let floor = without_data.iter().map(|member| member.limits.min).max().unwrap_or(0);
-    if mode == "max" && floor > wanted.max(view.limits.min) {
-        wanted = floor;
-        metrics += &format!(", but a schedule window has the minimum {floor}");
+    let metrics = format!("{mode} of [{}]{abstained}", reasons.join("; "));
+    let without_load = |vote: &&Decision| match vote.starts_cooldown() {
+        true => vote.limits.clamp(view.target),
+        false => vote.target,
+    };
+    let urgent = limits.clamp(combine(mode, votes.iter().map(without_load)).unwrap_or(wanted));
+    let decision = Decision::demand(inner, wanted, &metrics);
+    if urgent > limits.clamp(view.target) && votes.iter().any(|vote| vote.cause == Cause::Repair) {
+        return Decision { cause: Cause::Repair, ..Decision::demand(inner, urgent, &metrics) };
     }
-    let mut decision = Decision::demand(view, wanted, &metrics);
-    if decision.cause == Cause::Demand && !votes.iter().any(Decision::starts_cooldown) {
-        decision.cause = strongest(&votes);
-    }
-    decision
-}
-
-/// Returns the cause to report for a size change that is not driven by load: `Repair` if any of the
-/// combined strategies compensates for unhealthy nodes, and otherwise `Limits`.
-fn strongest(votes: &[Decision]) -> Cause {
-    match votes.iter().any(|vote| vote.cause == Cause::Repair) {
-        true => Cause::Repair,
-        false => Cause::Limits,
+    match decision.cause == Cause::Demand && decision.target == urgent {
+        true => Decision { cause: Cause::Limits, ..decision },
+        false => decision,
     }
 }
 
-fn average(votes: &[Decision]) -> Option<u32> {
-    let sum: u64 = votes.iter().map(|vote| u64::from(vote.target)).sum();
-    let count = u64::try_from(votes.len()).ok()?;
-    u32::try_from(sum.checked_div(count)?).ok()
+fn combine(mode: &str, values: impl ExactSizeIterator<Item = u32>) -> Option<u32> {
+    match mode {
+        "min" => values.min(),
+        "avg" => {
+            let count = u64::try_from(values.len()).ok()?;
+            u32::try_from(values.map(u64::from).sum::<u64>().checked_div(count)?).ok()
+        }
+        _ => values.max(),
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Limits;
     use navarch_proto::fleet::{
         Autoscaling, Demand, Queue, Reactive, Scheduled, Window, autoscaling::Strategy,
     };
@@ -161,7 +152,7 @@ mod tests {
 
     #[test]
     fn composite_maximum_keeps_the_minimum_of_a_schedule_window_whose_fallback_has_no_data() {
-        for (min_nodes, expected) in [(4, (4, Cause::Steady)), (2, (3, Cause::Demand))] {
+        for (min_nodes, expected) in [(6, (6, Cause::Limits)), (2, (4, Cause::NoData))] {
             let window = Window { end_hour: 24, min_nodes, max_nodes: 8, ..Window::default() };
             let fallback = Some(Box::new(queue(1)));
             let scheduled = Scheduled { schedule: vec![window], fallback, ..Scheduled::default() };

@@ -13,20 +13,6 @@ pub(super) fn decide(demand: &Demand, view: &PoolView) -> Decision {
     }
 }
 
-/// Returns why the scheduler's demand is unknown, if the strategy or a nested one depends on it.
-/// Returns `None` for a pool without a scheduler.
-pub(super) fn why_unknown(autoscaling: &Autoscaling) -> Option<&str> {
-    match autoscaling.strategy.as_ref()? {
-        Strategy::Demand(one) => {
-            (one.nodes.is_none() && !one.figures.is_empty()).then_some(one.figures.as_str())
-        }
-        Strategy::Scheduled(one) => why_unknown(one.fallback.as_deref()?),
-        Strategy::Predictive(one) => why_unknown(one.fallback.as_deref()?),
-        Strategy::Composite(one) => one.autoscalers.iter().find_map(why_unknown),
-        Strategy::Reactive(_) | Strategy::Queue(_) => None,
-    }
-}
-
 /// Returns a copy of the strategy with the scheduler's demand filled into every nested demand
 /// strategy.
 pub fn with_demand(autoscaling: &Autoscaling, reported: &Demand) -> Autoscaling {

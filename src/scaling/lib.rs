@@ -6,6 +6,9 @@
 //! | `autoscalers` | [`Autoscalers`]: selects the autoscaler for each pool |
 //! | `custom_name` | naming rules for custom plugins |
 //! | `view` | [`PoolView`]: the complete input of a strategy |
+//! | `capacity` | the machines that serve, arrive and leave |
+//! | `serving_history`, `uncertainty` | the range in which the utilization lies, and safe decisions within it |
+//! | `trend` | the slope of recent utilization |
 //! | `needs` | [`Needs`]: the metrics that a strategy requires |
 //! | `decision` | [`Decision`]: the target, the effective limits, and the reason |
 //! | `plan` | [`plan_target`]: applies holds and cooldowns to a decision |
@@ -24,6 +27,7 @@
 
 mod autoscaler;
 mod autoscalers;
+mod capacity;
 mod composite;
 mod custom_name;
 mod decision;
@@ -38,10 +42,15 @@ mod queue;
 mod reactive;
 mod scale_down;
 mod scheduled;
+mod serving_history;
 mod spare_choice;
 mod surplus;
+mod trend;
+mod uncertainty;
 mod view;
 
+#[cfg(test)]
+mod closed_loop_test;
 #[cfg(test)]
 mod property_test;
 
@@ -65,8 +74,12 @@ pub use plan::{ScalingHolds, plan_target};
 #[doc(hidden)]
 pub use scale_down::ScaleDownPlan;
 #[doc(hidden)]
+pub use serving_history::ServingHistory;
+#[doc(hidden)]
 pub use spare_choice::{nearest_spares, spread_spares};
 pub use surplus::{removal_order, surplus};
+#[doc(hidden)]
+pub use uncertainty::{Ceilings, decide_safely};
 pub use view::{Limits, Origins, PoolView, Sample};
 
 /// Returns a strategy's recommendation for a pool, ignoring cooldowns and manual scaling overrides;

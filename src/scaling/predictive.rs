@@ -1,114 +1,116 @@
-use navarch_proto::fleet::Predictive;
+use navarch_proto::fleet::{Autoscaling, Predictive};
 
 use super::{
+    capacity::Capacity,
     decision::{Cause, Decision},
-    view::{PoolView, Sample, with_origin},
+    trend::slope,
+    view::{PoolView, with_origin},
 };
 
 /// The forecast utilization above which nodes are added, in percent, as in the Go implementation.
 const SCALE_UP_PERCENT: f64 = 80.0;
-/// The utilization that a scale-up aims for, in percent, as in the Go implementation.
+/// The utilization that a resize aims for, in percent, as in the Go implementation.
 const TARGET_PERCENT: f64 = 70.0;
 
-/// Extrapolates a linear fit of recent utilization samples to the time when a machine launched now
-/// would be ready, with the slope scaled by the growth factor. A high forecast adds nodes
-/// immediately. Otherwise, or with fewer samples than a forecast needs, the fallback strategy
-/// decides. Without a fallback the target is kept.
+/// Sizes the pool for the load at the time when a machine launched now would be ready. The forecast
+/// extends the trend of the recent samples, scaled by the growth factor.
+///
+/// A forecast above the pool's [`Capacity`] adds nodes. With `scale_down`, the pool gives up the
+/// nodes that neither the forecast nor any recent sample needs, except the last. Otherwise, or
+/// without a forecast, the fallback strategy decides, or the target is kept.
 pub(super) fn decide(predictive: &Predictive, view: &PoolView) -> Decision {
     let window = usize::try_from(predictive.lookback_window).unwrap_or(usize::MAX).max(1);
-    let count = view.history.len();
+    let fallback = predictive.fallback.as_deref();
     let Some(utilization) = view.utilization.filter(|value| value.is_finite()) else {
         let missing = with_origin("no recent utilization data", &view.origins.utilization);
-        return fall_back(predictive, view, None, &missing);
+        return without_forecast(fallback, view, &missing);
     };
-    let Some(recent) = count.checked_sub(window).and_then(|from| view.history.get(from..)) else {
+    let first = view.history.len().checked_sub(window);
+    let Some(recent) = first.and_then(|first| view.history.get(first..)) else {
         let missing = format!("fewer utilization samples than the {window} needed for a forecast");
-        return fall_back(predictive, view, None, &missing);
+        return without_forecast(fallback, view, &missing);
     };
     let per_ms = slope(recent);
     #[allow(clippy::cast_precision_loss, reason = "a delay in milliseconds is far below 2^52")]
     let delay = view.provisioning_delay_ms as f64;
     let forecast = (utilization + per_ms * delay * predictive.growth_factor).max(0.0);
-    let per_minute = per_ms * 60_000.0;
-    let seconds = view.provisioning_delay_ms / 1_000;
+    let (per_minute, seconds) = (per_ms * 60_000.0, view.provisioning_delay_ms / 1_000);
+    let capacity = Capacity(view);
     let current =
         with_origin(&format!("utilization {utilization:.1} %"), &view.origins.utilization);
     let metrics = format!(
         "{current}, changing by {per_minute:+.2} per minute, is forecast to be {forecast:.1} \
-             % in {seconds} s"
+             % in {seconds} s{}",
+        capacity.outlook(forecast)
     );
-    if forecast.is_finite() && forecast > SCALE_UP_PERCENT {
-        return Decision::demand(view, needed(view, forecast).max(view.target), &metrics);
+    let needed = capacity.target_for(forecast, TARGET_PERCENT);
+    if forecast.min(capacity.utilization_at(view.target, forecast)) > SCALE_UP_PERCENT {
+        return Decision::demand(view, needed.max(view.target), &metrics);
     }
-    fall_back(predictive, view, Some(()), &metrics)
+    let mut decision = match fallback {
+        Some(fallback) => with_fallback(fallback, view, needed, &metrics),
+        None => Decision::demand(view, view.target, &metrics),
+    };
+    let samples = recent.iter().map(|sample| sample.utilization).filter(|one| one.is_finite());
+    let peak = samples.fold(forecast.max(utilization), f64::max);
+    let enough = capacity.target_for(peak, TARGET_PERCENT).max(1);
+    let may_shrink = matches!(decision.cause, Cause::Steady | Cause::AtLimit | Cause::Demand)
+        && decision.target <= view.target;
+    if predictive.scale_down && may_shrink && view.healthy > 0 && enough < decision.target {
+        let accepts = |target: &u32| {
+            fallback.is_none_or(|one| super::decide(one, &resized(view, *target)).target <= *target)
+        };
+        let wanted = (enough..decision.target).find(accepts).unwrap_or(decision.target);
+        let metrics = format!("{metrics}; the highest recent or expected value is {peak:.1} %");
+        let inner = PoolView { limits: decision.limits, ..view.clone() };
+        decision = Decision::demand(&inner, wanted, &metrics);
+    }
+    decision
 }
 
-/// Returns the fallback strategy's decision. Without a fallback, keeps the target and reports no
-/// data only if there was no forecast.
-fn fall_back(
-    predictive: &Predictive,
-    view: &PoolView,
-    forecast: Option<()>,
-    metrics: &str,
-) -> Decision {
-    match (&predictive.fallback, forecast) {
-        (Some(fallback), _) => {
-            let mut decision = super::decide(fallback, view);
-            // The reason for a "no data" decision omits the forecast, whose changing values would
-            // produce a new reason on every run of the autoscaler.
-            if decision.cause != Cause::NoData || forecast.is_none() {
-                decision.reason = format!("{metrics}; {}", decision.reason);
-            }
-            decision
+/// Returns the fallback strategy's decision, which may not remove machines that the forecast has
+/// `needed`, because the forecast would add them again. It may remove the last one.
+fn with_fallback(fallback: &Autoscaling, view: &PoolView, needed: u32, metrics: &str) -> Decision {
+    let decision = super::decide(fallback, view);
+    let kept = needed.min(view.target);
+    match decision.cause {
+        // This reason omits the forecast, whose changing values would be logged on every run.
+        Cause::NoData => decision,
+        Cause::Demand if needed > 1 && decision.target < kept => {
+            Decision::demand(&PoolView { limits: decision.limits, ..view.clone() }, kept, metrics)
         }
-        (None, Some(())) => Decision::demand(view, view.target, metrics),
-        (None, None) => Decision::no_data(view, metrics),
+        _ => Decision { reason: format!("{metrics}; {}", decision.reason), ..decision },
     }
 }
 
-fn needed(view: &PoolView, forecast: f64) -> u32 {
-    let nodes = (f64::from(view.size) * forecast / TARGET_PERCENT).ceil();
-    #[allow(
-        clippy::cast_possible_truncation,
-        clippy::cast_sign_loss,
-        reason = "the conversion saturates, and the number is not negative"
-    )]
-    {
-        nodes as u32
-    }
+fn without_forecast(fallback: Option<&Autoscaling>, view: &PoolView, missing: &str) -> Decision {
+    let Some(fallback) = fallback else { return Decision::no_data(view, missing) };
+    let decision = super::decide(fallback, view);
+    Decision { reason: format!("{missing}; {}", decision.reason), ..decision }
 }
 
-/// Returns the least-squares slope in percent per millisecond, or 0 if the samples span no time.
-fn slope(samples: &[Sample]) -> f64 {
-    let origin = samples.first().map_or(0, |sample| sample.at_ms);
-    #[allow(clippy::cast_precision_loss, reason = "spans of samples are far below 2^52 ms")]
-    let points = samples
-        .iter()
-        .filter(|sample| sample.utilization.is_finite())
-        .map(|sample| (sample.at_ms.saturating_sub(origin) as f64, sample.utilization));
-    let (mut count, mut sum_x, mut sum_y) = (0.0, 0.0, 0.0);
-    for (x, y) in points.clone() {
-        count += 1.0;
-        sum_x += x;
-        sum_y += y;
+/// Returns the pool as it would be under the same load once it has reached `target`.
+fn resized(view: &PoolView, target: u32) -> PoolView {
+    let capacity = Capacity(view);
+    let mut resized = PoolView {
+        target,
+        size: target,
+        healthy: capacity.at(target),
+        booting: 0,
+        utilization: view.utilization.map(|percent| capacity.utilization_at(target, percent)),
+        ..view.clone()
+    };
+    for sample in &mut resized.history {
+        sample.utilization = capacity.utilization_at(target, sample.utilization);
     }
-    if count < 2.0 {
-        return 0.0;
-    }
-    let (mean_x, mean_y) = (sum_x / count, sum_y / count);
-    let (mut products, mut squares) = (0.0, 0.0);
-    for (x, y) in points {
-        products += (x - mean_x) * (y - mean_y);
-        squares += (x - mean_x) * (x - mean_x);
-    }
-    if squares > 0.0 { products / squares } else { 0.0 }
+    resized
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::Limits;
-    use navarch_proto::fleet::{Autoscaling, Reactive, autoscaling::Strategy};
+    use crate::{Limits, Sample};
+    use navarch_proto::fleet::{Reactive, autoscaling::Strategy};
 
     const MINUTE_MS: u64 = 60_000;
 
@@ -136,6 +138,7 @@ mod tests {
         Predictive {
             lookback_window: 4,
             growth_factor,
+            scale_down: false,
             fallback: fallback
                 .then(|| Box::new(Autoscaling { strategy: Some(Strategy::Reactive(reactive)) })),
         }
@@ -195,21 +198,24 @@ mod tests {
     }
 
     #[test]
-    fn utilization_trend_ignores_nan_and_is_zero_without_a_time_span() {
-        let at = |points: &[(u64, f64)]| {
-            let sample = |(at_ms, utilization): &(u64, f64)| Sample {
-                at_ms: *at_ms,
-                utilization: *utilization,
-            };
-            slope(&points.iter().map(sample).collect::<Vec<_>>())
-        };
-        let near = |left: f64, right: f64| (left - right).abs() < 1e-9;
-        assert!(near(at(&[(0, 1.0), (10, 2.0), (20, 3.0)]), 0.1));
-        assert!(near(at(&[(1_700_000_000_000, 1.0), (1_700_000_000_010, 2.0)]), 0.1));
-        assert!(near(at(&[(0, 1.0), (10, 5.0), (20, 3.0)]), 0.1));
-        assert!(near(at(&[(5, 1.0), (5, 9.0)]), 0.0));
-        assert!(near(at(&[(5, 1.0)]), 0.0));
-        assert!(near(at(&[]), 0.0));
-        assert!(near(at(&[(0, 1.0), (5, f64::NAN), (10, 2.0)]), 0.1));
+    fn predictive_autoscaler_shrinks_by_itself_only_with_scale_down() {
+        let shrinking = |fallback| Predictive { scale_down: true, ..predictive(1.0, fallback) };
+        for (samples, expected) in [
+            (&[35.0, 35.0, 35.0, 35.0][..], 5),
+            (&[56.0, 35.0, 35.0, 35.0], 8),
+            (&[26.0, 29.0, 32.0, 35.0], 8),
+            (&[0.0, 0.0, 0.0, 0.0], 2),
+            (&[35.0, 35.0, 35.0], 10),
+        ] {
+            assert_eq!(decide(&shrinking(false), &view(samples)).target, expected, "{samples:?}");
+            assert_eq!(decide(&predictive(1.0, false), &view(samples)).target, 10, "{samples:?}");
+        }
+        let mut idle = view(&[0.0; 4]);
+        idle.limits.min = 0;
+        assert_eq!(decide(&shrinking(false), &idle).target, 1, "the last machine stays");
+        let reactive = Reactive { scale_up_at: 50.0, scale_down_at: 20.0 };
+        let fallback = Some(Box::new(Autoscaling { strategy: Some(Strategy::Reactive(reactive)) }));
+        let decision = decide(&Predictive { fallback, ..shrinking(false) }, &view(&[35.0; 4]));
+        assert_eq!(decision.target, 7, "the fallback would add a seventh machine again");
     }
 }

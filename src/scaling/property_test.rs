@@ -44,12 +44,13 @@ fn autoscaling() -> impl Strategy<Value = Autoscaling> {
                 wrap(Kind::Scheduled(Box::new(Scheduled { schedule, fallback, time_zone })))
             },
         );
-        let predictive = (0u32..12, 0.0..50.0f64, fallback).prop_map(
-            move |(lookback_window, growth_factor, fallback)| {
+        let predictive = (0u32..12, 0.0..50.0f64, fallback, any::<bool>()).prop_map(
+            move |(lookback_window, growth_factor, fallback, scale_down)| {
                 wrap(Kind::Predictive(Box::new(Predictive {
                     lookback_window,
                     growth_factor,
                     fallback,
+                    scale_down,
                 })))
             },
         );

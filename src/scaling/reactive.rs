@@ -1,6 +1,7 @@
 use navarch_proto::fleet::Reactive;
 
 use super::{
+    capacity::Capacity,
     decision::{Cause, Decision},
     view::{PoolView, with_origin},
 };
@@ -8,10 +9,14 @@ use super::{
 /// The number of nodes that one decision adds or removes.
 const STEP: u32 = 1;
 
-/// Adds one node above `scale_up_at` and removes one below `scale_down_at`. Exactly at a threshold,
-/// the target is kept. A target outside the limits is clamped immediately. One node is also added
-/// while too few nodes are healthy, unless booting machines or replacements cover the gap. Each
-/// step waits until the pool has completed the previous one.
+/// How far below `scale_up_at` the utilization must stay after a removal, in percentage points, so
+/// that noise does not add the machine again. Thresholds that are close together get less.
+const MARGIN: f64 = 5.0;
+
+/// Adds one node if the pool's [`Capacity`] leaves the utilization above `scale_up_at`, and removes
+/// one below `scale_down_at`, unless the others would then be too busy. Exactly at a threshold, the
+/// target is kept. A target outside the limits is clamped immediately. One node is also added while
+/// too few nodes are healthy, unless booting machines or replacements cover the gap.
 pub(super) fn decide(reactive: &Reactive, view: &PoolView) -> Decision {
     let held = Decision::within_limits(view);
     if held.cause == Cause::Limits {
@@ -24,33 +29,31 @@ pub(super) fn decide(reactive: &Reactive, view: &PoolView) -> Decision {
         let missing = with_origin("no recent utilization data", &view.origins.utilization);
         return Decision::no_data(view, &missing);
     };
+    let capacity = Capacity(view);
     let current =
         with_origin(&format!("utilization {utilization:.1} %"), &view.origins.utilization);
     let (up, down) = (reactive.scale_up_at, reactive.scale_down_at);
-    if utilization > up {
-        let metrics = format!("{current} is above {up} %");
-        return match view.size < view.target {
-            true => waiting(view, &metrics),
-            false => Decision::demand(view, view.target.saturating_add(STEP), &metrics),
-        };
+    let level = match utilization {
+        percent if percent > up => format!("above {up} %"),
+        percent if percent < down => format!("below {down} %"),
+        _ => format!("within {down} to {up} %"),
+    };
+    let metrics = format!("{current} is {level}{}", capacity.outlook(utilization));
+    let coming = capacity.utilization_at(view.target, utilization);
+    if utilization > up && coming > up {
+        return Decision::demand(view, view.target.saturating_add(STEP), &metrics);
     }
-    if utilization < down {
-        let metrics = format!("{current} is below {down} %");
-        return match view.size > view.target {
-            true => waiting(view, &metrics),
-            false => Decision::demand(view, view.target.saturating_sub(STEP), &metrics),
-        };
+    // With no machine in service, the utilization says nothing about those that arrive.
+    if coming >= down || (view.healthy == 0 && utilization >= down) {
+        return Decision::demand(view, view.target, &metrics);
     }
-    let metrics = format!("{current} is within {down} to {up} %");
-    Decision::demand(view, view.target, &metrics)
-}
-
-/// Keeps the target size while the previous resize is in progress, because resizing again on the
-/// same metrics would overshoot.
-fn waiting(view: &PoolView, metrics: &str) -> Decision {
-    let metrics =
-        format!("{metrics}, but the pool is still scaling from {} to {}", view.size, view.target);
-    Decision::demand(view, view.target, &metrics)
+    let fewer = view.target.saturating_sub(STEP);
+    let after = capacity.utilization_at(fewer, utilization);
+    if after > up - MARGIN.min((up - down) / 4.0) && fewer >= view.limits.min.max(1) {
+        let metrics = format!("{metrics}, but would be {after:.1} % with one node fewer");
+        return Decision::demand(view, view.target, &metrics);
+    }
+    Decision::demand(view, fewer, &metrics)
 }
 
 fn repair(view: &PoolView) -> Option<Decision> {
@@ -115,16 +118,21 @@ mod tests {
         }
     }
 
-    /// If the autoscaler did not wait for each added node, a cloud without capacity would drive the
-    /// target to the maximum, one node per autoscaler run.
     #[test]
-    fn reactive_autoscaler_waits_until_the_previous_scaling_step_completes() {
-        for (size, utilization, expected) in
-            [(3, 90.0, 4), (4, 90.0, 5), (5, 90.0, 5), (5, 10.0, 4), (4, 10.0, 3), (3, 10.0, 3)]
-        {
-            let mut view = view(4, Some(utilization));
-            view.size = size;
-            assert_eq!(decide(&REACTIVE, &view).target, expected, "{size} {utilization}");
+    fn reactive_autoscaler_compares_the_load_with_the_machines_that_will_serve() {
+        for (size, healthy, booting, utilization, expected) in [
+            (3, 3, 0, 90.0, 4),
+            (4, 3, 1, 90.0, 4),
+            (4, 3, 0, 90.0, 5),
+            (5, 5, 0, 90.0, 5),
+            (7, 4, 0, 10.0, 3),
+            (7, 7, 0, 15.0, 4),
+            (5, 4, 1, 10.0, 3),
+            (4, 2, 2, 30.0, 3),
+        ] {
+            let view = PoolView { size, healthy, booting, ..view(4, Some(utilization)) };
+            let decision = decide(&REACTIVE, &view);
+            assert_eq!(decision.target, expected, "{view:?}: {}", decision.reason);
         }
     }
 

@@ -16,7 +16,8 @@ pub struct PoolView {
     pub limits: Limits,
     /// The mean GPU utilization in percent, if a fresh value is available.
     pub utilization: Option<f64>,
-    /// Earlier samples of the pool's mean utilization, oldest first.
+    /// Earlier samples of the pool's mean utilization, oldest first. For built-in strategies, the
+    /// samples and the utilization are restated for the machines that are healthy now.
     pub history: Vec<Sample>,
     /// The number of pending jobs, if reported.
     pub pending_jobs: Option<u32>,

@@ -78,6 +78,7 @@ fn autoscaling(number: usize) -> Autoscaling {
         3 => Strategy::Predictive(Box::new(Predictive {
             lookback_window: 10,
             growth_factor: 1.0,
+            scale_down: false,
             fallback: Some(Box::new(of(reactive()))),
         })),
         _ => Strategy::Composite(Composite {

@@ -12,7 +12,7 @@ use crate::{
         block::keys,
         declaration::{Key, KeyInfo},
         leaves::Leaves,
-        types::{choice, number, text, texts, whole},
+        types::{choice, flag, number, text, texts, whole},
     },
     pool::providers::MAX_NODES,
     rollout::windows::{LocalHour, check_hours, read_days, read_time_zone},
@@ -57,13 +57,15 @@ keys! {
             => scheduled.schedule;
         /// Scheduled: an IANA name. Default: `UTC`.
         time_zone: text().parsed(read_time_zone).used_by(&["scheduled"]) => scheduled.time_zone;
-        /// Predictive: the number of samples. There is one per `autoscale_interval` for the last 5
-        /// minutes; a longer window is never filled.
+        /// Predictive: the number of samples. There is one per `autoscale_interval`, or per
+        /// pushed value.
         lookback_window: whole(1..=1_000).default(10).keeps_zero().used_by(&["predictive"])
             => predictive.lookback_window;
         /// Predictive: the factor on the trend.
         growth_factor: number(0.0..=100.0).default(1.2).keeps_zero().used_by(&["predictive"])
             => predictive.growth_factor;
+        /// Predictive: whether it also shrinks the pool. Default: `false`.
+        scale_down: flag().used_by(&["predictive"]) => predictive.scale_down;
         /// Scheduled and predictive: the underlying strategy.
         fallback: nested(|all: &Strategies| all.fallback.as_deref())
             .used_by(&["scheduled", "predictive"]);
@@ -181,7 +183,7 @@ fn checked_reactive(section: &Section<'_>, reactive: Reactive) -> Reactive {
     } else if section.has(key) && down.total_cmp(&up).is_eq() {
         section.warning(
             key,
-            "`scale_down_at` equals `scale_up_at`: the pool size will never stabilize",
+            "`scale_down_at` equals `scale_up_at`: small changes in load will resize the pool",
         );
     }
     reactive

@@ -8,11 +8,17 @@ use navarch_fleet::{
 };
 use navarch_proto::fleet::{DecisionInputs, Demand, PoolSpec, SetPoolTarget, proposal::Kind};
 use navarch_scaling::{
-    Autoscalers, Cause, Decision, Limits, PoolView, ScalingHolds,
-    metrics_source::{AutoscalerPass, MetricsQuery, ResolvedMetrics, Sources, in_service},
+    Autoscalers, Cause, Ceilings, Decision, Limits, PoolView, ScalingHolds, ServingHistory,
+    decide_safely,
+    metrics_source::{
+        AutoscalerPass, Measurement, MetricsQuery, ResolvedMetrics, Sources, in_service,
+    },
     to_inputs, with_demand,
 };
-use navarch_store::leader::{Controller, LeaderSession, Report};
+use navarch_store::{
+    leader::{Controller, LeaderSession, Report},
+    liveness::interval_hint_ms,
+};
 use navarch_util::truncate;
 
 use crate::{
@@ -29,11 +35,14 @@ pub(crate) struct Autoscaler {
     metrics: Arc<Sources>,
     autoscalers: Autoscalers,
     schedulers: Schedulers,
+    serving: Serving,
 }
 
-/// The metrics of each pool that needs any, by pool name. If the utilization of some nodes is
-/// unknown, the second value is an upper bound on the pool's utilization.
-type Gathered<'a> = BTreeMap<&'a str, (ResolvedMetrics, Option<f64>)>;
+/// The machines that have served in each pool that scales on utilization, by pool name.
+type Serving = BTreeMap<String, ServingHistory>;
+
+/// The metrics of each pool that needs any, by pool name.
+type Gathered<'a> = BTreeMap<&'a str, Measurement>;
 
 /// Counts of a pool's running instances that provide no capacity.
 #[derive(Clone, Copy, Default)]
@@ -42,11 +51,13 @@ struct UnavailableCounts {
     out_of_service: u32,
     /// Number of instances that will be repaired or replaced automatically.
     to_be_replaced: u32,
+    /// Number of instances that a scale-down drains.
+    leaving: u32,
 }
 
 impl Autoscaler {
     pub(crate) fn new(metrics: Arc<Sources>, autoscalers: Autoscalers) -> Self {
-        Self { metrics, autoscalers, schedulers: Schedulers::default() }
+        Self { metrics, autoscalers, schedulers: Schedulers::default(), serving: Serving::new() }
     }
 
     /// Makes the controller use the demand that schedulers report.
@@ -66,7 +77,7 @@ impl Autoscaler {
         let busy: Vec<_> = busy.map(|query| query.pool).collect();
         self.metrics.prepare(AutoscalerPass { fleet, pools: &busy, now_ms });
         let results = queries.into_iter().map(|query| async move {
-            (query.pool.name.as_str(), self.metrics.query_with_ceiling(query).await)
+            (query.pool.name.as_str(), self.metrics.measure(query).await)
         });
         join_all(results).await.into_iter().collect()
     }
@@ -83,14 +94,17 @@ fn plan(
     gathered: &Gathered<'_>,
     autoscalers: &Autoscalers,
     schedulers: &Schedulers,
+    serving: &mut Serving,
     now: Now,
 ) -> Vec<Kind> {
     let now_ms = now.fleet.as_ms();
     let unavailable = unavailable(fleet, now_ms);
+    serving.retain(|name, _| gathered.contains_key(name.as_str()));
     let decide = |spec: &PoolSpec| {
         let name = spec.name.as_str();
         let pool = fleet.pool(name).filter(|pool| !is_steady(spec, pool, autoscalers, now_ms))?;
-        let (found, ceiling) = gathered.get(name).cloned().unwrap_or_default();
+        let Measurement { metrics, ceiling, at_ms } =
+            gathered.get(name).cloned().unwrap_or_default();
         let unavailable = unavailable.get(name).copied().unwrap_or_default();
         let demand = match schedulers.of(fleet, &pool.name, now_ms) {
             _ if !spec.autoscaling.as_ref().is_some_and(needs_demand) => None,
@@ -107,11 +121,15 @@ fn plan(
         };
         let filled = demand.as_ref().map(|demand| filled(spec, demand));
         let spec = filled.as_ref().unwrap_or(spec);
+        let mut view = view(fleet, spec, pool, metrics, unavailable);
+        let mut ceilings = Ceilings { unknown_nodes: ceiling, resizing: None };
+        if autoscalers.needs(spec).utilization && autoscalers.custom_name(name).is_none() {
+            let history = serving.entry(spec.name.clone()).or_insert_with(|| history(fleet, pool));
+            history.observe(now_ms, view.healthy, unavailable.leaving);
+            ceilings.resizing = restate(fleet, history, &mut view, at_ms, now_ms);
+        }
         // Schedules follow the calendar, so all times that a strategy sees are converted to it.
-        let mut view = PoolView {
-            now_ms: now.calendar.as_ms(),
-            ..view(fleet, spec, pool, found, unavailable)
-        };
+        view.now_ms = now.calendar.as_ms();
         view.history.iter_mut().for_each(|sample| sample.at_ms = now.on_calendar(sample.at_ms));
         let until_ms = |time: Option<LogTime>| now.on_calendar(time.map_or(0, LogTime::as_ms));
         if autoscalers.needs(spec).history {
@@ -123,7 +141,7 @@ fn plan(
             hold_until_ms: until_ms(pool.hold_until),
         };
         let decision =
-            decide_safely(&mut view, ceiling, |view| autoscalers.plan(spec, view, gates));
+            decide_safely(&mut view, ceilings, |view| autoscalers.plan(spec, view, gates));
         // The target is not raised for unhealthy nodes while a breaker is open, because they may
         // have recovered by the time it closes.
         let stopped = fleet.pool_stopped_by(name, now.fleet).is_some();
@@ -135,26 +153,27 @@ fn plan(
     pools(fleet).filter_map(decide).collect()
 }
 
-/// Makes a scaling decision from the known utilization. The pool is scaled down only if that would
-/// also be correct with every node of unknown utilization fully busy. Otherwise the decision is "no
-/// data", which is also recorded in `view`.
-fn decide_safely(
+/// Starts the history of a pool's machines on a new leader.
+fn history(fleet: &FleetState, pool: &Pool) -> ServingHistory {
+    let changes = fleet.instances_in_pool(pool.name.as_str()).map(|one| one.state_since);
+    ServingHistory::new(changes.chain(pool.scaled_down_at).max().map_or(0, LogTime::as_ms))
+}
+
+/// Restates the utilization in `view` for the present machines, and returns its upper bound.
+fn restate(
+    fleet: &FleetState,
+    history: &mut ServingHistory,
     view: &mut PoolView,
-    ceiling: Option<f64>,
-    decide: impl Fn(&PoolView) -> Decision,
-) -> Decision {
-    let decision = decide(view);
-    if ceiling.is_none() || decision.target >= view.target {
-        return decision;
-    }
-    let if_busy = decide(&PoolView { utilization: ceiling, ..view.clone() });
-    if if_busy.target <= decision.target {
-        return decision;
-    }
-    let reason = "some nodes are unhealthy or report no GPU utilization, and may be busy";
-    view.utilization = None;
-    reason.clone_into(&mut view.origins.utilization);
-    Decision::no_data(&PoolView { limits: decision.limits, ..view.clone() }, reason)
+    measured_ms: u64,
+    now_ms: u64,
+) -> Option<f64> {
+    /// A pushed value is valid for at most this long.
+    const LONGEST_TTL_MS: u64 = 3_600_000;
+
+    let lag_ms = u64::from(interval_hint_ms(fleet.settings(), fleet.node_count()));
+    let oldest_ms = view.history.first().map_or(now_ms, |sample| sample.at_ms);
+    history.forget_before(oldest_ms.saturating_sub(LONGEST_TTL_MS));
+    history.restate(view, measured_ms, lag_ms)
 }
 
 /// Returns a copy of the pool's configuration with the scheduler's demand filled into its strategy.
@@ -185,6 +204,10 @@ fn unavailable(fleet: &FleetState, now_ms: u64) -> BTreeMap<&str, UnavailableCou
         };
         let unavailable = pools.entry(instance.pool.as_str()).or_default();
         unavailable.out_of_service += u32::from(!in_service(node));
+        let cause = node.operation().map(|operation| operation.cause);
+        unavailable.leaving += u32::from(
+            cause == Some(navarch_fleet::Cause::ScaleDown) && !in_service(node) && !node.is_lost(),
+        );
         let is_due = compat::autoscaler::is_to_be_replaced(fleet, node, now_ms);
         unavailable.to_be_replaced +=
             u32::from(is_due.unwrap_or_else(|| is_in_repair(fleet, node)));
@@ -285,7 +308,8 @@ impl Controller for Autoscaler {
         let fleet = leader.view().fleet;
         let now = leader.store().now();
         let gathered = self.gather(&fleet, now.fleet.as_ms()).await;
-        let steps = plan(&fleet, &gathered, &self.autoscalers, &self.schedulers, now);
+        let steps =
+            plan(&fleet, &gathered, &self.autoscalers, &self.schedulers, &mut self.serving, now);
         let _ = leader.apply_steps(steps, &mut report).await;
         report
     }

@@ -49,6 +49,7 @@ fn steps(world: &TestFleet) -> Vec<Kind> {
         &gathered,
         &Autoscalers::default(),
         &Schedulers::default(),
+        &mut Serving::new(),
         LogTime::from_ms(now_ms).into(),
     )
 }
@@ -378,7 +379,14 @@ async fn schedule_follows_the_calendar_while_the_fleets_time_is_ahead_and_a_hold
         let fleet = LogTime::from_ms(world.now_ms() + passed_ms);
         let now = Now { fleet, calendar: LogTime::from_ms(fleet.as_ms() - ahead_ms) };
         let (autoscalers, schedulers) = (Autoscalers::default(), Schedulers::default());
-        words(&plan(&world.fleet(), &Gathered::default(), &autoscalers, &schedulers, now))
+        words(&plan(
+            &world.fleet(),
+            &Gathered::default(),
+            &autoscalers,
+            &schedulers,
+            &mut Serving::new(),
+            now,
+        ))
     };
     assert_eq!(target(0, 0), ["target a 5"]);
     scale(&world, 3, world.now_ms() + HOUR_MS);

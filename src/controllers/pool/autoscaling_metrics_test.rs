@@ -29,7 +29,7 @@ fn queue(jobs_per_node: u32) -> PoolSpec {
 }
 
 fn predictive(lookback_window: u32) -> PoolSpec {
-    let predictive = Predictive { lookback_window, growth_factor: 1.0, fallback: None };
+    let predictive = Predictive { lookback_window, growth_factor: 1.0, ..Predictive::default() };
     scaled(Strategy::Predictive(Box::new(predictive)), 1, 20)
 }
 
@@ -188,7 +188,7 @@ async fn predictive_autoscaler_forecasts_as_far_ahead_as_the_pool_takes_to_provi
 
     let world = running(predictive(3), 1);
     let mut seen = Vec::new();
-    for percent in [50.0, 62.0, 78.0] {
+    for percent in [50.0, 64.0, 78.0] {
         world.heartbeat("m-i1", percent);
         seen.push(pass(&world));
         world.advance(30).await;

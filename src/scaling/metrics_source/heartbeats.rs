@@ -53,7 +53,7 @@ impl Heartbeats {
         // The minimum spacing between samples keeps extra, event-triggered runs of the autoscaler
         // from adding samples.
         let min_gap_ms = query.fleet.settings().autoscale_interval_ms / 2;
-        self.histories.record(&query.pool.name, sample, min_gap_ms)
+        self.histories.record(query.pool, sample, min_gap_ms)
     }
 
     /// Reads a value from the utilization means that were precomputed for this autoscaler run, or

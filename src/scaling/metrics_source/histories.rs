@@ -2,10 +2,11 @@ use std::collections::{BTreeMap, VecDeque};
 
 use navarch_fleet::limits::MAX_POOLS;
 use navarch_host::Mutex;
+use navarch_proto::fleet::{Autoscaling, PoolSpec, autoscaling::Strategy};
 
 use crate::Sample;
 
-/// The history limits for each pool: the number of samples, and five minutes of retention.
+/// The number of samples and their age, up to which a pool keeps more than its strategy needs.
 const MAX_SAMPLES: usize = 100;
 const RETAIN_MS: u64 = 300_000;
 
@@ -16,37 +17,69 @@ pub(super) struct Histories(Mutex<BTreeMap<String, VecDeque<Sample>>>);
 impl Histories {
     /// Records a sample unless it is within `min_gap_ms` of the previous one, and returns the
     /// pool's history.
-    pub(super) fn record(&self, pool: &str, sample: Sample, min_gap_ms: u64) -> Vec<Sample> {
+    pub(super) fn record(&self, pool: &PoolSpec, sample: Sample, min_gap_ms: u64) -> Vec<Sample> {
+        let (needed, pool) = (lookback(pool.autoscaling.as_ref()), &pool.name);
         let mut histories = self.0.lock();
         let is_old = |kept: &Sample| kept.at_ms.saturating_add(RETAIN_MS) <= sample.at_ms;
         if histories.len() >= MAX_POOLS && !histories.contains_key(pool) {
             histories.retain(|_, samples| samples.back().is_some_and(|last| !is_old(last)));
         }
         let samples = histories.entry(pool.to_owned()).or_default();
-        while samples.front().is_some_and(is_old) {
-            samples.pop_front();
-        }
         let due = |last: &Sample| last.at_ms.saturating_add(min_gap_ms.max(1)) <= sample.at_ms;
         if samples.back().is_none_or(due) {
-            if samples.len() == MAX_SAMPLES {
-                samples.pop_front();
-            }
             samples.push_back(sample);
+        }
+        while samples.len() > needed
+            && (samples.len() > MAX_SAMPLES || samples.front().is_some_and(is_old))
+        {
+            samples.pop_front();
         }
         samples.iter().copied().collect()
     }
 }
 
+/// Returns the number of samples that a strategy needs, including its members and fallbacks.
+fn lookback(strategy: Option<&Autoscaling>) -> usize {
+    match strategy.and_then(|one| one.strategy.as_ref()) {
+        Some(Strategy::Predictive(one)) => {
+            lookback(one.fallback.as_deref()).max(one.lookback_window as usize)
+        }
+        Some(Strategy::Scheduled(one)) => lookback(one.fallback.as_deref()),
+        Some(Strategy::Composite(one)) => {
+            one.autoscalers.iter().map(|member| lookback(Some(member))).max().unwrap_or(0)
+        }
+        Some(Strategy::Reactive(_) | Strategy::Queue(_) | Strategy::Demand(_)) | None => 0,
+    }
+}
+
 #[cfg(test)]
 mod tests {
+    use navarch_proto::fleet::Predictive;
+
     use super::*;
+
+    #[test]
+    fn metric_history_fills_a_lookback_window_of_any_length_and_spacing() {
+        for (lookback_window, gap_ms) in [(30, 30_000), (1_000, 1_000), (10, 600_000)] {
+            let predictive = Box::new(Predictive { lookback_window, ..Predictive::default() });
+            let autoscaling =
+                Some(Autoscaling { strategy: Some(Strategy::Predictive(predictive)) });
+            let (pool, histories) =
+                (PoolSpec { autoscaling, ..PoolSpec::default() }, Histories::default());
+            let record = |run: u64| {
+                histories.record(&pool, Sample { at_ms: run * gap_ms, utilization: 1.0 }, 0).len()
+            };
+            assert_eq!((0..1_100).map(record).max(), Some(lookback_window as usize));
+        }
+    }
 
     #[test]
     fn metric_history_enforces_sample_spacing_count_and_retention() {
         let histories = Histories::default();
         let record = |pool: &str, at_ms: u64, min_gap_ms: u64| {
             let sample = Sample { at_ms, utilization: 50.0 };
-            let samples = histories.record(pool, sample, min_gap_ms);
+            let pool = PoolSpec { name: pool.to_owned(), ..PoolSpec::default() };
+            let samples = histories.record(&pool, sample, min_gap_ms);
             samples.iter().map(|sample| sample.at_ms).collect::<Vec<_>>()
         };
         assert_eq!(record("a", 1_000, 15_000), [1_000]);

@@ -64,3 +64,5 @@ pub fn built_in_with(heartbeats: Arc<Heartbeats>, prometheus: Prometheus, clock:
         .with(Arc::new(prometheus))
         .with(heartbeats)
 }
+#[doc(hidden)]
+pub use self::sources::Measurement;

@@ -35,7 +35,7 @@ impl MetricsSource for Pushed {
         let history = match &utilization {
             MetricValue::Known(reading) if query.needs.history => {
                 let sample = Sample { at_ms: reading.at_ms, utilization: reading.value };
-                self.histories.record(pool, sample, 0)
+                self.histories.record(query.pool, sample, 0)
             }
             MetricValue::Known(_) | MetricValue::Missing(_) | MetricValue::NotTold => Vec::new(),
         };

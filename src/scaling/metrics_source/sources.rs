@@ -39,6 +39,17 @@ pub struct ResolvedMetrics {
     pub origins: Origins,
 }
 
+/// A pool's metrics, and the accuracy of its utilization.
+#[derive(Clone, Debug, Default)]
+#[doc(hidden)]
+pub struct Measurement {
+    pub metrics: ResolvedMetrics,
+    /// The utilization's [upper bound](MetricsSource::utilization_ceiling), if a part is unknown.
+    pub ceiling: Option<f64>,
+    /// When the utilization was measured.
+    pub at_ms: u64,
+}
+
 /// The old name of [`ResolvedMetrics`].
 #[deprecated(since = "0.3.0", note = "renamed to `ResolvedMetrics`")]
 pub type Found = ResolvedMetrics;
@@ -75,16 +86,12 @@ impl Sources {
     /// Returns a pool's metrics. Each source is queried only for the metrics that earlier sources
     /// lack.
     pub async fn ask(&self, query: MetricsQuery<'_>) -> ResolvedMetrics {
-        self.query_with_ceiling(query).await.0
+        self.measure(query).await.metrics
     }
 
-    /// Returns a pool's metrics and, if part of the utilization is unknown, its [upper
-    /// bound](MetricsSource::utilization_ceiling).
+    /// Returns a pool's metrics, with what is known about the accuracy of the utilization.
     #[doc(hidden)]
-    pub async fn query_with_ceiling(
-        &self,
-        query: MetricsQuery<'_>,
-    ) -> (ResolvedMetrics, Option<f64>) {
+    pub async fn measure(&self, query: MetricsQuery<'_>) -> Measurement {
         let mut search = Search::new(query);
         let mut ceiling = None;
         for name in self.order(query.pool) {
@@ -111,7 +118,7 @@ impl Sources {
                     source_ceiling.ok().flatten().or(ceiling.filter(|_| search.open().utilization));
             }
         }
-        (search.found(), ceiling)
+        Measurement { ceiling, at_ms: search.utilization.at_ms, metrics: search.found() }
     }
 
     /// Queries one source. A panic or timeout counts as missing data, so that the other sources
@@ -158,12 +165,13 @@ struct Search {
 /// it.
 struct ValueSearch<T> {
     found: Option<(T, String)>,
+    at_ms: u64,
     missing: Vec<String>,
 }
 
 impl<T> ValueSearch<T> {
     fn new() -> Self {
-        Self { found: None, missing: Vec::new() }
+        Self { found: None, at_ms: 0, missing: Vec::new() }
     }
 
     /// Returns whether the metric is needed and not yet found.
@@ -182,6 +190,7 @@ impl<T> ValueSearch<T> {
             }
             MetricValue::Known(reading) => {
                 let age_s = now_ms.saturating_sub(reading.at_ms) / 1_000;
+                self.at_ms = reading.at_ms;
                 self.found = Some((reading.value, format!("{source} {age_s} s ago")));
                 true
             }

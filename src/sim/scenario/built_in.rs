@@ -22,7 +22,7 @@ macro_rules! scenarios {
 
 /// Returns the built-in scenarios from `deploy/scenarios`, simplest first.
 pub fn shipped() -> &'static [BuiltInScenario] {
-    const SCENARIOS: [BuiltInScenario; 22] = scenarios![
+    const SCENARIOS: [BuiltInScenario; 23] = scenarios![
         "basic-fleet",
         "live-smoke",
         "gpu-beyond-repair",
@@ -32,6 +32,7 @@ pub fn shipped() -> &'static [BuiltInScenario] {
         "warm-spares",
         "cordon-and-drain",
         "queue-burst",
+        "shared-work",
         "capacity-drought",
         "fault-of-a-rack",
         "full-reservation",

@@ -61,6 +61,11 @@ pub(super) fn when(at: LogTime, now: LogTime) -> String {
     }
 }
 
+/// Says when a deadline ends, or has ended.
+pub(super) fn deadline(at: LogTime, now: LogTime) -> String {
+    format!("deadline {} {}", if at > now { "is" } else { "was" }, when(at, now))
+}
+
 /// Describes the pauses of a pool or a node, and how to end them.
 pub(super) fn paused(fleet: &FleetState, pause: Pause<'_>, now: LogTime) -> Finding {
     let reason = fleet.fleet_pause().filter(|pause| !pause.reason.is_empty());

@@ -135,7 +135,7 @@ fn administrative(node: &Node, now: LogTime) -> String {
     let more = match node.administrative {
         SchedulingState::Draining(drain) if drain.drained => String::new(),
         SchedulingState::Draining(drain) => drain.deadline.map_or_else(String::new, |deadline| {
-            format!(", not drained yet, the deadline is {}", when(deadline, now))
+            format!(", not drained yet, the {}", super::lines::deadline(deadline, now))
         }),
         SchedulingState::Active | SchedulingState::Cordoned | SchedulingState::Terminated => {
             String::new()
@@ -290,6 +290,9 @@ fn instance(fleet: &FleetState, node: &Node) -> Vec<Finding> {
         let text = match node.operation() {
             Some(operation) if operation.goal != navarch_fleet::Step::Terminate => {
                 format!("instance {by} is a substitute while this node is repaired")
+            }
+            _ if fleet.instance(by.as_str()).is_some_and(|one| one.ready_at.is_some()) => {
+                format!("instance {by} was launched to replace this node")
             }
             _ => format!("instance {by} will replace this node once that instance can take work"),
         };

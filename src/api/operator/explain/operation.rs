@@ -4,7 +4,7 @@
 use navarch_fleet::{Decision, FleetState, LogTime, Node, Remedy, Step};
 use navarch_proto::api::{Finding, OperationInfo, OperationStep};
 
-use super::lines::{finding, log_time, relative_to, when};
+use super::lines::{finding, log_time, relative_to};
 
 /// Explains the node's current operation, such as a repair. If there is none, returns the reason
 /// for that and the result of the last operation.
@@ -55,7 +55,9 @@ fn current(info: &OperationInfo, remedy: Option<Remedy>, now: LogTime) -> String
     );
     parts.extend(relative_to(info.next_at.as_ref(), now).map(|at| format!("this wait ends {at}")));
     parts.extend(
-        info.deadline.as_ref().map(|at| format!("the deadline is {}", when(log_time(at), now))),
+        info.deadline
+            .as_ref()
+            .map(|at| format!("the {}", super::lines::deadline(log_time(at), now))),
     );
     parts.extend(remedy.map(|one| one.to_string()).filter(|text| !info.message.contains(text)));
     parts.join("; ")

@@ -271,12 +271,12 @@ impl Deadlines {
         let interval_ms = 30_000;
         let hold_over_ms = self.start_ms + 30 * MINUTE * 1_000;
         assert!((hold_over_ms..hold_over_ms + interval_ms).contains(&decided[0]), "{decided:?}");
-        // The pool scales up twice and down twice. The second scale-down waits until the first
-        // machine has drained and terminated.
+        // The pool scales up twice and down twice. The second scale-down does not wait for the
+        // drain of the first.
         assert_eq!(decided.len(), 4);
-        for (pair, apart_ms) in decided.windows(2).zip([300_000, 300_000, HOUR * 1_000]) {
+        for pair in decided.windows(2) {
             let apart = pair[1] - pair[0];
-            assert!((apart_ms..=apart_ms + interval_ms).contains(&apart), "{decided:?}");
+            assert!((300_000..=300_000 + interval_ms).contains(&apart), "{decided:?}");
         }
     }
 

@@ -204,7 +204,7 @@ impl MetricsSource for Prometheus {
         let history = match &utilization {
             MetricValue::Known(reading) if needs.history => {
                 let sample = Sample { at_ms: reading.at_ms, utilization: reading.value };
-                self.histories.record(&pool.name, sample, 0)
+                self.histories.record(pool, sample, 0)
             }
             MetricValue::Known(_) | MetricValue::Missing(_) | MetricValue::NotTold => Vec::new(),
         };
