@@ -216,9 +216,9 @@ fn fleet_series(registry: &mut Registry, view: &View, names_nodes: bool) {
         let status = word(node.status().as_str_name());
         statuses.get_or_create(&NodeStatusLabels { status }).inc();
         let value = match node.health_status() {
-            HealthStatus::Healthy | HealthStatus::Unknown => 1.0,
+            HealthStatus::Healthy => 1.0,
             HealthStatus::Degraded => 0.5,
-            HealthStatus::Unhealthy => 0.0,
+            HealthStatus::Unhealthy | HealthStatus::Unknown => 0.0,
         };
         let labels = NodeHealthLabels {
             node_id: node.id.as_str().to_owned(),
@@ -234,7 +234,7 @@ fn fleet_series(registry: &mut Registry, view: &View, names_nodes: bool) {
     }
     registry.register("nodes", "Nodes by status", statuses.clone());
     registry.register("nodes_total", "Nodes by status (old name of navarch_nodes)", statuses);
-    let help = "1 healthy, 0.5 degraded, 0 unhealthy";
+    let help = "1 healthy, 0.5 degraded, 0 unhealthy or unknown";
     if names_nodes {
         registry.register("node_health_status", help, health);
     }
