@@ -353,3 +353,8 @@ pub mod store {
 pub mod telemetry {
     pub use navarch_cli::telemetry::{FilterError, LogFormat, start};
 }
+
+/// Compiles the snippets of the manual's page on embedding.
+#[cfg(doctest)]
+#[doc = include_str!("../docs/embedding.md")]
+struct EmbeddingPage;
