@@ -98,7 +98,8 @@ fn check_journal(state: &FleetState, applied: &Applied, last_before: u64) {
         assert!(step == Some(1) || (is_restore && step > Some(1)), "not consecutive: {pair:?}");
     }
     let returned: Vec<u64> = applied.events.iter().map(|event| event.index).collect();
-    let new: Vec<u64> = events.iter().map(|event| event.index).filter(|index| *index > last_before).collect();
+    let new: Vec<u64> =
+        events.iter().map(|event| event.index).filter(|index| *index > last_before).collect();
     assert_eq!(returned, new, "apply returns exactly the events appended to the event log");
 }
 
