@@ -2,6 +2,9 @@
 
 use super::view::PoolView;
 
+/// From this utilization on, in percent, machines may have more work than they can report.
+pub(super) const SATURATED: f64 = 95.0;
+
 /// Compares a pool's load with the machines that it will have.
 ///
 /// The load is the utilization times the machines that *serve*. Machines that boot or are still to
@@ -41,13 +44,22 @@ impl Capacity<'_> {
         }
     }
 
+    /// Returns whether the load may be any amount higher than the utilization shows, so that no
+    /// arriving machine is known to be needless.
+    pub(super) fn is_saturated(self) -> bool {
+        self.0.utilization.is_some_and(|percent| percent >= SATURATED)
+    }
+
     /// Describes how the machines that arrive or leave change `utilization`. Empty if none do.
     pub(super) fn outlook(self, utilization: f64) -> String {
         let PoolView { target, healthy, .. } = *self.0;
         let (coming, percent) = (self.at(target), self.utilization_at(target, utilization));
+        let bound = if self.is_saturated() { "at least " } else { "" };
         match coming == healthy || coming == 0 {
             true => String::new(),
-            false => format!(", and will be {percent:.1} % on {coming} nodes instead of {healthy}"),
+            false => format!(
+                ", and will be {bound}{percent:.1} % on {coming} nodes instead of {healthy}"
+            ),
         }
     }
 }

@@ -199,6 +199,27 @@ fn one_need_is_met_once() {
 }
 
 #[test]
+fn saturated_pool_gives_up_no_machine_that_it_has_launched() {
+    for strategy in [
+        reactive(80.0, 60.0),
+        predictive(true, None),
+        predictive(false, Some(reactive(80.0, 60.0))),
+    ] {
+        let pool = Pool { boot_runs: 60, ..Pool::new(&strategy, 1, 1) };
+        let targets = Pool { target: 8, ..pool }.serve(2_000, 50);
+        assert!(targets.iter().all(|target| *target >= 8), "{strategy:?}: {targets:?}");
+    }
+}
+
+#[test]
+fn forecast_stays_within_a_schedule_window_of_its_fallback() {
+    let window = Window { end_hour: 24, min_nodes: 1, max_nodes: 2, ..Window::default() };
+    let scheduled = Scheduled { schedule: vec![window], ..Scheduled::default() };
+    let strategy = predictive(true, Some(of(Strategy::Scheduled(Box::new(scheduled)))));
+    assert_eq!(Pool::new(&strategy, 1, 2).serve(450, HOUR).into_iter().max(), Some(2));
+}
+
+#[test]
 fn pool_reaches_its_minimum_when_the_work_ends_and_its_drains_overlap() {
     for_each_strategy_and_seed(|strategy, seed| {
         let mut pool = Pool::new(strategy, seed, 20);

@@ -3,7 +3,7 @@ use navarch_proto::fleet::{Autoscaling, Predictive};
 use super::{
     capacity::Capacity,
     decision::{Cause, Decision},
-    trend::slope,
+    trend::{confirmed, slope},
     view::{PoolView, with_origin},
 };
 
@@ -33,7 +33,8 @@ pub(super) fn decide(predictive: &Predictive, view: &PoolView) -> Decision {
     let per_ms = slope(recent);
     #[allow(clippy::cast_precision_loss, reason = "a delay in milliseconds is far below 2^52")]
     let delay = view.provisioning_delay_ms as f64;
-    let forecast = (utilization + per_ms * delay * predictive.growth_factor).max(0.0);
+    let level = confirmed(utilization, recent, per_ms);
+    let forecast = (level + per_ms * delay * predictive.growth_factor).max(0.0);
     let (per_minute, seconds) = (per_ms * 60_000.0, view.provisioning_delay_ms / 1_000);
     let capacity = Capacity(view);
     let current =
@@ -44,26 +45,33 @@ pub(super) fn decide(predictive: &Predictive, view: &PoolView) -> Decision {
         capacity.outlook(forecast)
     );
     let needed = capacity.target_for(forecast, TARGET_PERCENT);
-    if forecast.min(capacity.utilization_at(view.target, forecast)) > SCALE_UP_PERCENT {
-        return Decision::demand(view, needed.max(view.target), &metrics);
-    }
+    let kept = if capacity.is_saturated() { u32::MAX } else { needed };
     let mut decision = match fallback {
-        Some(fallback) => with_fallback(fallback, view, needed, &metrics),
+        Some(fallback) => with_fallback(fallback, view, kept, &metrics),
         None => Decision::demand(view, view.target, &metrics),
     };
+    // A schedule window in the fallback also limits the forecast.
+    let inner = &PoolView { limits: decision.limits, ..view.clone() };
+    if forecast.min(capacity.utilization_at(view.target, forecast)) > SCALE_UP_PERCENT {
+        let is_urgent = decision.cause == Cause::Repair;
+        return match is_urgent || decision.target > needed.max(view.target) {
+            true => decision,
+            false => Decision::demand(inner, needed.max(view.target), &metrics),
+        };
+    }
     let samples = recent.iter().map(|sample| sample.utilization).filter(|one| one.is_finite());
     let peak = samples.fold(forecast.max(utilization), f64::max);
     let enough = capacity.target_for(peak, TARGET_PERCENT).max(1);
     let may_shrink = matches!(decision.cause, Cause::Steady | Cause::AtLimit | Cause::Demand)
-        && decision.target <= view.target;
+        && decision.target <= view.target
+        && !capacity.is_saturated();
     if predictive.scale_down && may_shrink && view.healthy > 0 && enough < decision.target {
         let accepts = |target: &u32| {
             fallback.is_none_or(|one| super::decide(one, &resized(view, *target)).target <= *target)
         };
         let wanted = (enough..decision.target).find(accepts).unwrap_or(decision.target);
         let metrics = format!("{metrics}; the highest recent or expected value is {peak:.1} %");
-        let inner = PoolView { limits: decision.limits, ..view.clone() };
-        decision = Decision::demand(&inner, wanted, &metrics);
+        decision = Decision::demand(inner, wanted, &metrics);
     }
     decision
 }
@@ -86,7 +94,10 @@ fn with_fallback(fallback: &Autoscaling, view: &PoolView, needed: u32, metrics: 
 fn without_forecast(fallback: Option<&Autoscaling>, view: &PoolView, missing: &str) -> Decision {
     let Some(fallback) = fallback else { return Decision::no_data(view, missing) };
     let decision = super::decide(fallback, view);
-    Decision { reason: format!("{missing}; {}", decision.reason), ..decision }
+    match decision.reason.contains(missing) {
+        true => decision,
+        false => Decision { reason: format!("{missing}; {}", decision.reason), ..decision },
+    }
 }
 
 /// Returns the pool as it would be under the same load once it has reached `target`.
@@ -165,6 +176,9 @@ mod tests {
             (&[70.0, 70.0, 70.0, 70.0], 1.0, 10, Cause::Steady),
             (&[90.0, 90.0, 90.0, 90.0], 1.0, 13, Cause::Demand),
             (&[80.0, 80.0, 80.0, 80.0], 1.0, 10, Cause::Steady),
+            // A single high sample adds no node, and a step is not extended.
+            (&[60.0, 60.0, 60.0, 100.0], 1.0, 10, Cause::Steady),
+            (&[60.0, 60.0, 90.0, 90.0], 1.0, 13, Cause::Demand),
             // With too few samples for a forecast, the decision is "no data".
             (&[90.0, 90.0, 90.0], 1.0, 10, Cause::NoData),
             (&[], 1.0, 10, Cause::NoData),

@@ -43,8 +43,8 @@ pub(super) fn decide(reactive: &Reactive, view: &PoolView) -> Decision {
     if utilization > up && coming > up {
         return Decision::demand(view, view.target.saturating_add(STEP), &metrics);
     }
-    // With no machine in service, the utilization says nothing about those that arrive.
-    if coming >= down || (view.healthy == 0 && utilization >= down) {
+    let is_load_unknown = view.healthy == 0 || capacity.is_saturated();
+    if coming >= down || (is_load_unknown && utilization >= down) {
         return Decision::demand(view, view.target, &metrics);
     }
     let fewer = view.target.saturating_sub(STEP);
@@ -129,6 +129,7 @@ mod tests {
             (7, 7, 0, 15.0, 4),
             (5, 4, 1, 10.0, 3),
             (4, 2, 2, 30.0, 3),
+            (4, 0, 4, 100.0, 4),
         ] {
             let view = PoolView { size, healthy, booting, ..view(4, Some(utilization)) };
             let decision = decide(&REACTIVE, &view);

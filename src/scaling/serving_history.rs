@@ -2,10 +2,10 @@
 
 use std::collections::VecDeque;
 
-use super::view::{PoolView, Sample};
-
-/// From this utilization on, in percent, machines may have more work than they can report.
-const SATURATED: f64 = 95.0;
+use super::{
+    capacity::SATURATED,
+    view::{PoolView, Sample},
+};
 
 /// How many of a pool's machines have served over time, as the autoscaler's runs have seen it.
 ///

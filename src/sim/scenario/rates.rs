@@ -3,6 +3,7 @@
 use std::path::Path;
 
 use csv::{ReaderBuilder, StringRecord, Trim};
+use navarch_util::truncated;
 
 /// The maximum size of a file, in bytes.
 const MAX_BYTES: u64 = 16 * 1024 * 1024;
@@ -39,6 +40,12 @@ impl Rates {
 
     fn parse(text: &str) -> Result<Self, String> {
         let text = navarch_host::plain_text(text);
+        // Excel may name the delimiter in a first line. Its line end stays, for the line numbers.
+        let is_note = |line: &str| line.starts_with("sep=") || line.starts_with('#');
+        let text: String = text
+            .split_inclusive('\n')
+            .map(|line| if is_note(line) { "\n" } else { line })
+            .collect();
         let header = text.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
         let delimiter = [b'\t', b';'].into_iter().find(|one| header.as_bytes().contains(one));
         let mut reader = ReaderBuilder::new();
@@ -61,7 +68,7 @@ impl Rates {
                 let why = "there are more values than columns; write numbers without commas";
                 return Err(at_line(why.to_owned()));
             }
-            let read = |index| number(&row, &names, index, delimiter.is_some()).map_err(at_line);
+            let read = |index| number(&row, &names, index, delimiter).map_err(at_line);
             let point = (read(time)?, read(rate)?);
             if let Some((last, _)) = points.last().filter(|(last, _)| *last >= point.0) {
                 let why = format!(
@@ -85,23 +92,37 @@ fn line(text: &str, row: &StringRecord) -> u64 {
 }
 
 fn column(names: &StringRecord, name: &str) -> Result<usize, String> {
-    names.iter().position(|one| one.trim_matches('"').eq_ignore_ascii_case(name)).ok_or_else(|| {
-        format!("the trace has no column `{name}`; begin it with the line `{}`", COLUMNS.join(","))
-    })
+    let mut found = names
+        .iter()
+        .enumerate()
+        .filter(|(_, one)| one.trim_matches('"').eq_ignore_ascii_case(name));
+    match (found.next(), found.next()) {
+        (Some((index, _)), None) => Ok(index),
+        (Some(_), Some(_)) => Err(format!("the trace has two columns `{name}`; remove one")),
+        (None, _) => Err(format!(
+            "the trace has no column `{name}` among {:?}; save it as UTF-8, and begin it with the line `{}`",
+            truncated(&names.iter().collect::<Vec<_>>().join(", "), 80),
+            COLUMNS.join(",")
+        )),
+    }
 }
 
-/// Reads a number. Spreadsheets that separate columns by other means may use a decimal comma.
+/// Reads a number. Spreadsheets that separate columns by other means may use a decimal comma, but
+/// between tabs, `1,000` may also be a thousand.
 fn number(
     row: &StringRecord,
     names: &StringRecord,
     index: usize,
-    allows_comma: bool,
+    delimiter: Option<u8>,
 ) -> Result<f64, String> {
     let field = row.get(index).unwrap_or_default().trim_matches('"');
+    let may_be_grouped =
+        field.split_once(',').is_some_and(|(whole, rest)| whole != "0" && rest.len() == 3);
+    let allows_comma = delimiter.is_some_and(|one| one == b';' || !may_be_grouped);
     let parsed = if allows_comma { field.replace(',', ".").parse() } else { field.parse() };
     parsed.ok().filter(|value| (0.0..=MAX_NUMBER).contains(value)).ok_or_else(|| {
-        let (name, value) = (names.get(index).unwrap_or_default(), navarch_util::truncated(field, 40));
-        format!("`{name}` is {value:?}; write a number from 0 to {MAX_NUMBER:e}, such as 12.5, or remove the row")
+        let (name, value) = (names.get(index).unwrap_or_default(), truncated(field, 40));
+        format!("`{name}` is {value:?}; write a number from 0 to {MAX_NUMBER:e}, such as 1200.5")
     })
 }
 
@@ -121,7 +142,7 @@ mod tests {
             "seconds,requests_per_second\n0,1.5\n60,2",
             "\u{feff}seconds,requests_per_second\r\n0,1.5\r\n60,2\r\n,\r\n\r\n",
             "\rSeconds, \"Requests_per_second\"\r0, \"1.5\"\r60 ,2\r",
-            "seconds;requests_per_second\n0;1,5\n60;2\n",
+            "sep=;\n# exported\nseconds;requests_per_second\n0;1,5\n60;2\n",
             "note\trequests_per_second\tseconds\n\"a, b\"\t1.5\t0\n\t2e0\t60\n",
         ] {
             assert_eq!(Rates::parse(text), Ok(Rates(vec![(0.0, 1.5), (60.0, 2.0)])), "{text:?}");
@@ -143,5 +164,6 @@ mod tests {
             assert!(error.contains(expected), "{error}");
         }
         assert!(Rates::parse("0,1\n").unwrap_err().contains("no column `seconds`"));
+        assert!(Rates::parse("seconds\trequests_per_second\n0\t1,000\n").is_err());
     }
 }

@@ -210,7 +210,8 @@ impl Scene {
         *self.agents.shares.lock() = shares;
     }
 
-    /// Returns the mean GPU utilization of the given nodes, ignoring nodes that report none.
+    /// Returns the mean GPU utilization of the given nodes, ignoring those that are gone, lost or
+    /// report none.
     fn utilization<'a>(
         &self,
         fleet: &FleetState,
@@ -219,6 +220,7 @@ impl Scene {
         let reported =
             |node: &'a Arc<Node>| self.replica.liveness.last_seen(fleet, node.number)?.utilization;
         let (sum, count) = nodes
+            .filter(|node| !node.is_gone() && !node.is_lost())
             .filter_map(reported)
             .fold((0.0, 0_u32), |(sum, count), one| (sum + f64::from(one), count + 1));
         (count > 0).then(|| sum / f64::from(count))

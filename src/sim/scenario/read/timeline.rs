@@ -148,7 +148,10 @@ fn work(mark: &Section<'_>, names: &Names, folder: &Path) -> Option<Step> {
         work.missing("per_node", "25");
     }
     let per_node = work.number("per_node", 0.000_001..=MAX_NUMBER);
-    let (rates, source) = if !work.has("rate") {
+    let (rates, source) = if !work.has("rate") && !work.has("trace") {
+        work.problem("rate", "the step needs its requests; add `rate: 40` or `trace: load.csv`");
+        return None;
+    } else if !work.has("rate") {
         let file = work.required_text("trace", "load.csv")?;
         (Rates::load(&folder.join(&file)).map_err(|why| work.problem("trace", why)).ok()?, file)
     } else if work.has("trace") {
