@@ -34,6 +34,10 @@ pub(super) fn gate(
         replica.tls.as_ref().map(|files| ("peer", files.cert.clone())),
         replica.tls.as_ref().map(|files| ("peer", files.ca.clone())),
     ];
+    certificates
+        .iter()
+        .flatten()
+        .for_each(|(port, path)| certificate_problems.read_expiry(port, path));
     api.set_security_settings(SecuritySettings {
         open: gate.is_open(),
         metrics_open: options.plugins.extra.access.metrics != MetricsAccess::Token,

@@ -46,11 +46,11 @@ impl Certificates {
                 let _ = timers.timeout(RELOAD_INTERVAL, reload.notified()).await;
                 if let Some(public) = self.public.clone() {
                     let read = move || public.reload().map_err(|error| error.to_string());
-                    self.reload("server.tls", read, &*spawner, &timers).await;
+                    self.reload(("server.tls", "api"), read, &*spawner, &timers).await;
                 }
                 let replica = replica.clone();
                 let read = move || replica.reload_tls().map_err(|error| error.to_string());
-                self.reload("cluster.tls", read, &*spawner, &timers).await;
+                self.reload(("cluster.tls", "peer"), read, &*spawner, &timers).await;
             }
         };
         stop.run_until_cancelled(follow).await;
@@ -59,11 +59,13 @@ impl Certificates {
     /// Reads files on a thread of their own, because a read from a hung mount never ends.
     async fn reload(
         &self,
-        key: &'static str,
+        (key, port): (&'static str, &'static str),
         read: impl FnOnce() -> Result<bool, String> + Send + 'static,
         spawner: &(dyn Spawner + 'static),
         timers: &Clock,
     ) {
+        let problems = self.problems.clone();
+        let read = move || read().inspect(|_| problems.read_expiries_again(port));
         let mut read = match spawner.on_thread("certificates", read) {
             Ok(read) => read,
             Err(error) => return self.note(key, Err(format!("cannot start a thread: {error}"))),

@@ -87,6 +87,12 @@ async fn changed_certificate_is_reloaded_and_invalid_one_is_reported() {
         fs::copy(others.join(name), certificates.join(name)).unwrap();
     }
     reports(&others, false).await;
+    // A read of a pipe without a writer never ends, like one from a hung mount.
+    fs::remove_file(certificates.join("127.0.0.1.pem")).unwrap();
+    assert!(
+        Command::new("mkfifo").arg(certificates.join("127.0.0.1.pem")).status().unwrap().success()
+    );
+    reports(&others, true).await;
 }
 
 fn options(directory: &Path, certificates: &Path) -> GroupOptions {

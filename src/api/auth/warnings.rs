@@ -40,14 +40,39 @@ pub struct SecuritySettings {
     pub certificate_problems: CertificateProblems,
 }
 
-/// Errors from reloading changed certificate files, by configuration key.
+/// What was found when the certificate files were last read. Calls use this and not the files, which
+/// may be unusable or on a hung mount.
 #[derive(Clone, Debug, Default)]
-pub struct CertificateProblems(Arc<Mutex<BTreeMap<&'static str, String>>>);
+pub struct CertificateProblems {
+    /// Errors from reloading changed files, by configuration key.
+    errors: Arc<Mutex<BTreeMap<&'static str, String>>>,
+    expiries: Arc<Mutex<BTreeMap<(&'static str, PathBuf), Expiry>>>,
+}
+
+/// The earliest expiry of a file's certificates in seconds since the Unix epoch, and that
+/// certificate's subject if the file has several.
+type Expiry = (i64, Option<String>);
 
 impl CertificateProblems {
+    /// Reads when the certificates in a file of `port` expire.
+    #[doc(hidden)]
+    pub fn read_expiry(&self, port: &'static str, path: &Path) {
+        if let Some(expiry) = first_to_expire(path) {
+            self.expiries.lock().insert((port, path.to_owned()), expiry);
+        }
+    }
+
+    /// Reads that again for all files of a port that has loaded them again.
+    #[doc(hidden)]
+    pub fn read_expiries_again(&self, port: &'static str) {
+        let files: Vec<_> =
+            self.expiries.lock().keys().filter(|one| one.0 == port).cloned().collect();
+        files.iter().for_each(|(_, path)| self.read_expiry(port, path));
+    }
+
     /// Records or clears the reload error for `key`. Returns a message to log if the error is new.
     pub fn set(&self, key: &'static str, error: Option<String>) -> Option<String> {
-        let mut known = self.0.lock();
+        let mut known = self.errors.lock();
         let Some(error) = error else {
             known.remove(key);
             return None;
@@ -60,7 +85,7 @@ impl CertificateProblems {
     }
 
     pub(crate) fn all(&self) -> Vec<String> {
-        self.0.lock().values().cloned().collect()
+        self.errors.lock().values().cloned().collect()
     }
 }
 
@@ -68,12 +93,17 @@ impl SecuritySettings {
     /// Returns the earliest expiry of each port's certificates, in seconds since the Unix epoch.
     pub(crate) fn certificate_expiries(&self) -> BTreeMap<&'static str, i64> {
         let mut all = BTreeMap::new();
-        for (port, path) in &self.certificates {
-            if let Some((ends, _)) = first_to_expire(path) {
-                all.entry(*port).and_modify(|at: &mut i64| *at = ends.min(*at)).or_insert(ends);
-            }
+        for (port, _, (ends, _)) in self.expiries() {
+            all.entry(port).and_modify(|at: &mut i64| *at = ends.min(*at)).or_insert(ends);
         }
         all
+    }
+
+    fn expiries(&self) -> impl Iterator<Item = (&'static str, &Path, Expiry)> {
+        self.certificates.iter().filter_map(|file| {
+            let expiry = self.certificate_problems.expiries.lock().get(file)?.clone();
+            Some((file.0, file.1.as_path(), expiry))
+        })
     }
 }
 
@@ -116,8 +146,9 @@ pub(crate) fn warnings(
         ));
     }
     warnings.extend(security.certificate_problems.all());
-    warnings
-        .extend(security.certificates.iter().filter_map(|(_, path)| expiry_warning(path, wall)));
+    warnings.extend(
+        security.expiries().filter_map(|(_, path, expiry)| expiry_warning(path, expiry, wall)),
+    );
     // Remove duplicate warnings, because the API port and the peer port may share a certificate.
     warnings.dedup();
     let soon = now.plus_ms(TOKEN_WARNING_MS);
@@ -138,10 +169,8 @@ pub(crate) fn warnings(
     warnings
 }
 
-/// Returns the earliest expiry of a file's certificates in seconds since the Unix epoch, and that
-/// certificate's subject if the file has several. A chain ends with any of its parts. The code that
-/// loads the file reports if it is unreadable.
-fn first_to_expire(path: &Path) -> Option<(i64, Option<String>)> {
+/// A chain ends with any of its parts. The code that loads the file reports if it is unreadable.
+fn first_to_expire(path: &Path) -> Option<Expiry> {
     let pem = FileLimit::DEFAULT.read(path).ok()?;
     let expiry = |block: Pem| {
         let certificate = block.parse_x509().ok()?;
@@ -154,8 +183,7 @@ fn first_to_expire(path: &Path) -> Option<(i64, Option<String>)> {
 }
 
 /// Returns a warning if a certificate in the file has expired or expires soon.
-fn expiry_warning(path: &Path, wall: Duration) -> Option<String> {
-    let (ends, subject) = first_to_expire(path)?;
+fn expiry_warning(path: &Path, (ends, subject): Expiry, wall: Duration) -> Option<String> {
     let which = subject.map(|subject| format!("{subject:?} in ")).unwrap_or_default();
     Some(format!("certificate {which}{} {}", path.display(), near_expiry(ends, wall)?))
 }
@@ -209,12 +237,16 @@ mod tests {
         std::fs::write(&path, certificate.pem()).unwrap();
         let at = |date: &str| {
             let date: jiff::Timestamp = date.parse().unwrap();
-            expiry_warning(&path, Duration::from_secs(date.as_second().unsigned_abs()))
+            expiry_warning(
+                &path,
+                first_to_expire(&path)?,
+                Duration::from_secs(date.as_second().unsigned_abs()),
+            )
         };
         assert_eq!(at("2030-01-01T00:00:00Z"), None);
         assert!(at("2031-01-01T00:00:00Z").unwrap().ends_with("expires in 20 days"));
         assert!(at("2031-02-01T00:00:00Z").unwrap().ends_with("has expired"));
-        assert_eq!(expiry_warning(&folder.path().join("none"), Duration::ZERO), None);
+        assert_eq!(first_to_expire(&folder.path().join("none")), None);
 
         params.not_after = rcgen::date_time_ymd(2030, 1, 3);
         params.distinguished_name.push(rcgen::DnType::CommonName, "issuer");

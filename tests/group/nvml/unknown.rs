@@ -67,6 +67,18 @@ async fn node_whose_gpu_driver_loads_late_stays_cordoned_but_is_not_replaced() {
 }
 
 #[tokio::test]
+async fn fault_clears_when_a_gpu_that_the_node_lacked_at_registration_appears() {
+    let turn = Turn::take().await;
+    let (group, _client, program, id) = one_machine_with(&turn, FREQUENT_CHECKS, "").await;
+    prepare(&group, "count 0 2\n");
+    let (gpus, _agent) = agent(&group, &program, (&id, &["--provider", "cloud"]));
+    until_printed(&turn, &group, &format!("explain node {id}"), &["2 of 3"]).await;
+    fs::write(&gpus, "").unwrap();
+    let recovered = ["gpus: 2 -> 3", "latched: true -> false"];
+    until_printed(&turn, &group, &format!("explain node {id}"), &recovered).await;
+}
+
+#[tokio::test]
 async fn node_without_gpus_is_healthy_when_nvml_fails_to_initialize() {
     let turn = Turn::take().await;
     let options = group();
