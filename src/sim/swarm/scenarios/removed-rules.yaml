@@ -42,7 +42,7 @@ events: [
   {at: 2814, target: 5, command: {kind: cancel-operation, lasts: 2700}},
   ]
 ---
-# Without the rule breaker: jobs-survive
+# Without the rule breaker: safeguards-apply
 seed: 46
 level: 3
 duration: 14400
