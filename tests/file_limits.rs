@@ -22,8 +22,8 @@ const UNLIMITED_READS: [&str; 8] = [
 ];
 
 /// The sources that may make those calls, because they read only files that Navarch, its tests or
-/// the kernel wrote, or a terminal.
-const READ_NO_USER_FILES: [&str; 16] = [
+/// the kernel wrote, a terminal, or text that they have already read with a limit.
+const READ_NO_USER_FILES: [&str; 17] = [
     "cluster/src/directory/identity.rs",
     "cluster/src/formation/plan.rs",
     "cluster/src/levels/hold_file.rs",
@@ -40,6 +40,7 @@ const READ_NO_USER_FILES: [&str; 16] = [
     "src/cli/dev/plan.rs",
     "src/fake_cloud/http/ledger_stream.rs",
     "src/fleet/examples/year.rs",
+    "src/sim/scenario/rates.rs",
 ];
 
 /// Builds a command that runs in `folder`, which is also its configuration home.

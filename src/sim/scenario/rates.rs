@@ -150,6 +150,12 @@ mod tests {
     }
 
     #[test]
+    fn endless_trace_is_refused_with_its_limit() {
+        let error = Rates::load(Path::new("/dev/zero")).unwrap_err();
+        assert!(error.contains("/dev/zero") && error.contains(&MAX_BYTES.to_string()), "{error}");
+    }
+
+    #[test]
     fn error_in_a_trace_names_the_line_and_the_value() {
         for (rows, expected) in [
             ("", "no rows"),
