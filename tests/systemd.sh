@@ -24,6 +24,7 @@ done
 cp deploy/systemd/*.service deploy/systemd/*.socket "$root/etc/systemd/system"
 printf '#!/bin/sh\n' >"$root/usr/bin/navarch"
 chmod 755 "$root/usr/bin/navarch"
+install -D "$root/usr/bin/navarch" "$root/bin/sh"
 install -D deploy/systemd/navarch-repair "$root/usr/lib/navarch/navarch-repair"
 
 for entry in "${most_exposed[@]}"; do
