@@ -47,7 +47,8 @@ class ControlPlane(Cluster):
         self.send("POST", ACCOUNTS, {"metadata": {"name": "default"}})
         for kind, one in manifest().items():
             self.send("POST", ACCOUNTS if kind == "ServiceAccount" else f"{RBAC}/{kind.lower()}s", one)
-        token = self.send("POST", f"{ACCOUNTS}/navarch-scheduler/token", {"spec": {}})
+        # The default lifetime of an hour is shorter than the longest test.
+        token = self.send("POST", f"{ACCOUNTS}/navarch-scheduler/token", {"spec": {"expirationSeconds": 86_400}})
         return self.kubeconfig("navarch", token["status"]["token"])
 
     def start_component(self, name: str, *flags: str) -> None:
