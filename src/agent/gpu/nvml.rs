@@ -362,8 +362,8 @@ fn mark_unwatched(shared: &Weak<Watch>, reason: &str) {
     }
 }
 
-/// Reads the counters, temperature and repair state of each GPU. The health checks report a GPU that
-/// does not respond, unless it is lost.
+/// Reads the counters, temperature and repair state of each GPU. A lost GPU gives an event; any
+/// other that does not respond is left to the health checks.
 fn read_gpus(nvml: &Nvml, watch: &Watch, repairs: &mut RepairStates, losses: &mut Losses) {
     let wall_ms = watch.clock.wall_ms();
     for index in 0..nvml.device_count().unwrap_or(0) {

@@ -8,7 +8,7 @@ use std::{
 };
 
 use super::{
-    files::{Files, Reading, Unread},
+    files::{Files, Reading, optional},
     scan::Scan,
 };
 
@@ -45,28 +45,34 @@ pub(super) fn address(files: &mut Files, entry: &Path, name: &str) -> Reading<St
     let slot = |text: &str| {
         text.lines().find_map(|line| line.strip_prefix("PCI_SLOT_NAME=")).map(str::to_owned)
     };
-    let address = match files.link(&entry.join("device")) {
-        Ok(linked) if is_pci_address(&linked) => Ok(linked),
-        Err(Unread::Hung) => Err(Unread::Hung),
-        Ok(_) | Err(_) => files.parsed(&entry.join("device/uevent"), slot),
+    let address = match optional(files.link(&entry.join("device")))? {
+        Some(linked) if is_pci_address(&linked) => Some(linked),
+        _ => optional(files.parsed(&entry.join("device/uevent"), slot))?,
     };
-    address.or_else(|why| if why == Unread::Hung { Err(why) } else { Ok(name.to_owned()) })
+    Ok(address.unwrap_or_else(|| name.to_owned()))
 }
 
 /// Returns whether a device that has left `/sys/class/CLASS` was assigned to a virtual machine, a
 /// program or another network namespace. In the last case, the device's `CLASS` directory appears
 /// empty.
-pub(super) fn is_passed_through(files: &mut Files, sys: &Path, address: &str, class: &str) -> bool {
+pub(super) fn is_passed_through(
+    files: &mut Files,
+    sys: &Path,
+    address: &str,
+    class: &str,
+) -> Reading<bool> {
     let device = sys.join("bus/pci/devices").join(address);
-    let Some(driver) = files.link_name(&device.join("driver")) else { return false };
+    let Some(driver) = optional(files.link(&device.join("driver")))? else { return Ok(false) };
     let is_empty = |path: &Path| Ok(fs::read_dir(path)?.next().is_none());
-    PASSTHROUGH_DRIVERS.contains(&&*driver)
-        || (class == "infiniband" && files.access(&device.join(class), is_empty) == Ok(true))
+    Ok(PASSTHROUGH_DRIVERS.contains(&&*driver)
+        || (class == "infiniband"
+            && optional(files.access(&device.join(class), is_empty))? == Some(true)))
 }
 
 /// Counts the physical devices of a sysfs class that are assigned to a virtual machine, a program
 /// or another network namespace, excluding the `known` PCI addresses. It searches the PCI bus,
-/// because a device assigned before the first scan was never seen in `/sys/class`.
+/// because a device assigned before the first scan was never seen in `/sys/class`. A device that
+/// does not respond may be one of them, so it counts.
 pub(super) fn count_passed_through(
     files: &mut Files,
     sys: &Path,
@@ -81,9 +87,10 @@ pub(super) fn count_passed_through(
         let device = devices.join(address);
         let has_code = |text: String| codes.iter().any(|code| text.starts_with(code));
         !known.contains(&address.as_str())
-            && files.text(&device.join("class")).is_ok_and(has_code)
-            && !files.exists(&device.join("physfn"))
-            && is_passed_through(files, sys, address, class)
+            && optional(files.text(&device.join("class"))).map(|text| text.is_some_and(has_code))
+                != Ok(false)
+            && files.exists(&device.join("physfn")) != Ok(true)
+            && is_passed_through(files, sys, address, class) != Ok(false)
     });
     u32::try_from(passed_through.count()).unwrap_or(u32::MAX)
 }
@@ -119,7 +126,7 @@ pub(super) fn list(
         // A known card is not classified again, because its type cannot change and reading its VPD
         // (vital product data) is slow.
         if known.is_none_or(|card| card.address != address)
-            && !is_fabric_card(scan, &path, &address)
+            && !is_fabric_card(scan, &path, &address)?
         {
             ignored.insert(name);
         } else {
@@ -139,17 +146,17 @@ pub(super) fn list(
 /// Returns whether a device is a network card of the GPU fabric. This excludes a host's virtual
 /// functions and subfunctions, and the devices that manage NVSwitches (source: NVIDIA's Fabric
 /// Manager guide).
-fn is_fabric_card(scan: &mut Scan<'_>, path: &Path, address: &str) -> bool {
+fn is_fabric_card(scan: &mut Scan<'_>, path: &Path, address: &str) -> Reading<bool> {
     let device = path.join("device");
-    if scan.files.exists(&device.join("physfn")) || scan.files.exists(&device.join("sfnum")) {
-        return false;
+    if scan.files.exists(&device.join("physfn"))? || scan.files.exists(&device.join("sfnum"))? {
+        return Ok(false);
     }
     let is_marked = scan.files.text(&device.join("vpd")).is_ok_and(|vpd| vpd.contains("SW_MNG"));
     // The guide gives this mark to only two of the card's four functions.
     if is_marked {
         scan.memory.switch_managers.insert(slot(address).to_owned());
     }
-    !is_marked
+    Ok(!is_marked)
 }
 
 impl Card {

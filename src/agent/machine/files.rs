@@ -63,6 +63,14 @@ fn reading<T>(result: io::Result<T>) -> Reading<T> {
     })
 }
 
+/// Takes every failure for an absent value, except a timeout, after which the value is unknown.
+pub(super) fn optional<T>(reading: Reading<T>) -> Reading<Option<T>> {
+    match reading {
+        Err(Unread::Hung) => Err(Unread::Hung),
+        reading => Ok(reading.ok()),
+    }
+}
+
 fn read_text(path: &Path) -> io::Result<String> {
     let bytes = FILE_LIMIT.read(path)?;
     Ok(String::from_utf8_lossy(&bytes).trim().to_owned())
@@ -210,17 +218,13 @@ impl Files {
     }
 
     /// Returns whether there is an entry at `path`, including a dangling symlink.
-    pub(super) fn exists(&mut self, path: &Path) -> bool {
-        self.access(path, |path| fs::symlink_metadata(path)).is_ok()
+    pub(super) fn exists(&mut self, path: &Path) -> Reading<bool> {
+        Ok(optional(self.access(path, |path| fs::symlink_metadata(path)))?.is_some())
     }
 
     /// Returns the last path component of a symlink's target.
     pub(super) fn link(&mut self, path: &Path) -> Reading<String> {
         let target = self.access(path, |path| fs::read_link(path))?;
         Ok(target.file_name().ok_or(Unread::Missing)?.to_string_lossy().into_owned())
-    }
-
-    pub(super) fn link_name(&mut self, path: &Path) -> Option<String> {
-        self.link(path).ok()
     }
 }

@@ -76,7 +76,7 @@ fn read_mlx5(scan: &mut Scan<'_>, sys: &Path, message: Message<'_>) {
     let part = (address, address);
     // Virtual functions are ignored, because they belong to a job and fail when it is torn down.
     let mut is_virtual =
-        || scan.files.exists(&sys.join("bus/pci/devices").join(address).join("physfn"));
+        || scan.files.exists(&sys.join("bus/pci/devices").join(address).join("physfn")) == Ok(true);
     if message.has(&FAULTS) && !is_virtual() {
         scan.keep("card-fault", part, message.quoted(), UNTIL_REBOOT);
     } else if message.has(&ERRORS) && !is_virtual() {

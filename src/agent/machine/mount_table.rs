@@ -74,7 +74,7 @@ impl Mount {
     pub(super) fn is_on(&self, files: &mut Files, sys: &Path, name: &str) -> bool {
         let block = sys.join("dev/block").join(&self.device);
         self.source.strip_prefix("/dev/") == Some(name)
-            || files.link_name(&block).is_some_and(|own| own == name)
+            || files.link(&block).is_ok_and(|own| own == name)
     }
 
     /// Returns the check that reports a failure of the file system. No repair of this machine ends

@@ -8,7 +8,7 @@ use std::{
 use super::{
     cards::{address, count_passed_through, is_passed_through},
     coverage::Source,
-    files::{Files, Reading, Unread},
+    files::{Files, Reading, optional},
     scan::{Expected, MACHINE, Scan, State},
 };
 
@@ -68,8 +68,11 @@ pub(super) fn check(
     for (id, name) in scan.memory.drives.clone().iter().filter(|(id, _)| !present.contains(id)) {
         count += 1;
         let (state, what) = match is_passed_through(scan.files, sys, id, "nvme") {
-            true => (State::Good, "is passed through to a virtual machine or a user-space driver"),
-            false => (State::Bad, "has disappeared"),
+            Ok(true) => {
+                (State::Good, "is passed through to a virtual machine or a user-space driver")
+            }
+            Ok(false) => (State::Bad, "has disappeared"),
+            Err(_) => (State::Unknown, "is not listed, and its PCI device does not respond"),
         };
         scan.note("nvme-missing", (id, name), state, format!("drive {name} {what}"));
     }
@@ -125,10 +128,7 @@ fn list(
 }
 
 fn is_volume(files: &mut Files, path: &Path) -> Reading<bool> {
-    let mut text = |name| match files.text(&path.join(name)) {
-        Err(Unread::Hung) => Err(Unread::Hung),
-        text => Ok(text.unwrap_or_default()),
-    };
+    let mut text = |name| optional(files.text(&path.join(name))).map(Option::unwrap_or_default);
     let is_network = |model: String| NETWORK_VOLUMES.iter().any(|one| model.starts_with(one));
     Ok(!["pcie", ""].contains(&&*text("transport")?) || is_network(text("model")?))
 }

@@ -74,5 +74,5 @@ fn settings_changed(scan: &mut Scan<'_>, part: Part<'_>, interface: &Path) -> bo
 /// down for configuration changes that are not visible in sysfs, such as ring sizes. Source:
 /// `mlx5e_switch_priv_channels` in the kernel's `en_main.c`.
 fn drops_carrier_for_settings(scan: &mut Scan<'_>, interface: &Path) -> bool {
-    scan.files.link_name(&interface.join("device/driver")).is_some_and(|name| name == "mlx5_core")
+    scan.files.link(&interface.join("device/driver")).is_ok_and(|name| name == "mlx5_core")
 }

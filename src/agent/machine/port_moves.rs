@@ -39,7 +39,8 @@ fn follow_port(scan: &mut Scan<'_>, sys: &Path, card: &Card, number: &str) {
     let is_away = interface.is_none()
         && card.is_roce(scan.files, number)
         && card.interfaces.len() < card.ports.len()
-        && (before.interface.is_some() || scan.files.exists(&card.path.join("device/net")));
+        && (before.interface.is_some()
+            || scan.files.exists(&card.path.join("device/net")) == Ok(true));
     if is_away {
         return note_away(scan, &id);
     }

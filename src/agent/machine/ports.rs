@@ -224,11 +224,15 @@ fn check_missing(scan: &mut Scan<'_>, sys: &Path, cards: &[Card], (id, name): (&
         (State::Good, "has joined a bond")
     } else if cards.iter().any(|card| card.address == address) {
         (State::Unknown, "is missing, but its network card is still present")
-    } else if is_passed_through(scan.files, sys, address, "infiniband") {
-        lent_ports::note_away(scan, id);
-        (State::Unknown, "is in use by a virtual machine or a container")
     } else {
-        (State::Bad, "has disappeared along with its network card")
+        match is_passed_through(scan.files, sys, address, "infiniband") {
+            Ok(true) => {
+                lent_ports::note_away(scan, id);
+                (State::Unknown, "is in use by a virtual machine or a container")
+            }
+            Ok(false) => (State::Bad, "has disappeared along with its network card"),
+            Err(_) => (State::Unknown, "is not listed, and its PCI device does not respond"),
+        }
     };
     scan.note("port-missing", (id, name), state, format!("port {name} ({address}) {what}"));
 }

@@ -274,6 +274,18 @@ async fn device_whose_address_cannot_be_read_in_time_gets_no_other_id() {
 }
 
 #[tokio::test]
+async fn device_whose_driver_cannot_be_read_in_time_may_be_passed_through() {
+    use super::files::{Files, Unread};
+    let (sys, mut files) = (tempfile::tempdir().unwrap(), Files::new(SystemSpawner::current()));
+    let ask = |files: &mut Files| super::cards::is_passed_through(files, sys.path(), "a", "nvme");
+    assert_eq!(ask(&mut files), Ok(false));
+    let (_release, released) = std::sync::mpsc::channel::<()>();
+    let driver = sys.path().join("bus/pci/devices/a/driver");
+    let _ = files.access(&driver, move |_| Ok(released.recv()));
+    assert_eq!(ask(&mut files), Err(Unread::Hung));
+}
+
+#[tokio::test]
 async fn missing_sysfs_is_reported_as_unknown_instead_of_as_missing_ports() {
     let mut machine = Machine::new();
     fs::rename(machine.path("sys"), machine.path("away")).unwrap();
