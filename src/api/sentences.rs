@@ -185,6 +185,7 @@ pub fn reason_or_changes(event: &FleetEvent) -> String {
         "operation-step-finished" if event.reason.is_empty() => what(event),
         "operation-step-finished" => format!("{}: {}", what(event), event.reason),
         _ if !event.reason.is_empty() => event.reason.clone(),
+        "pool-released" => "Launches are no longer paused.".to_owned(),
         _ => event.changes.iter().filter_map(changed).collect::<Vec<_>>().join(" "),
     }
 }
@@ -193,9 +194,6 @@ fn changed(change: &FieldChange) -> Option<String> {
     let known = FIELDS.iter().find(|(field, _)| *field == change.field);
     let label = match (known, change.field.as_str()) {
         (Some((_, label)), _) => (*label).to_owned(),
-        (None, "held_reason") if change.after.is_empty() => {
-            return Some("Launches are no longer paused.".to_owned());
-        }
         (None, noun @ ("pool" | "status" | "state" | "instance")) => noun.to_owned(),
         (None, key) => format!("value of {key}"),
     };
