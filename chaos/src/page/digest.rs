@@ -72,8 +72,7 @@ impl Digest {
         let simulated = Simulated::of(&runs);
         let injected = simulated.as_ref().map(|all| all.injected.clone()).unwrap_or_default();
         let coverage = Coverage::of(&runs, &injected);
-        let late = availability(&runs).flat_map(|(_, of)| of.misses());
-        let misses = late.chain(simulated.as_ref().and_then(Simulated::miss)).collect();
+        let misses = availability(&runs).flat_map(|(_, of)| of.misses()).collect();
         let missing = missing(&runs, &coverage);
         let findings = Finding::all(&runs);
         Self { runs, findings, coverage, simulated, misses, missing }

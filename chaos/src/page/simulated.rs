@@ -3,9 +3,6 @@ use std::collections::BTreeMap;
 use super::newest::Newest;
 use crate::record::{FailedSeed, RunRecord, SeedsRecord};
 
-/// Target simulation rate on an otherwise idle machine, in seeds per minute per core.
-const TARGET_RATE: f64 = 60.0;
-
 /// Simulation results across all records. Only the newest run of each seed counts.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Simulated {
@@ -72,17 +69,6 @@ impl Simulated {
         all.fixed.dedup_by_key(|failed| failed.seed);
         Some(all)
     }
-
-    /// Returns a message if the simulation runs fewer seeds per minute per core than its target.
-    pub(super) fn miss(&self) -> Option<String> {
-        let pace = self.seeds_per_minute_and_core;
-        (pace < TARGET_RATE).then(|| {
-            format!(
-                "simulation: {pace:.0} seeds per minute per core at best; the target is \
-                 {TARGET_RATE:.0}"
-            )
-        })
-    }
 }
 
 #[cfg(test)]
@@ -112,7 +98,7 @@ mod tests {
     }
 
     #[test]
-    fn seeds_per_minute_target_is_checked_against_the_fastest_simulation_run() {
+    fn simulation_rate_is_that_of_the_fastest_run_and_the_median() {
         let at = |pace| {
             let record = run(1, 10, &[]);
             let seeds =
@@ -120,9 +106,8 @@ mod tests {
             RunRecord { seeds, ..record }
         };
         let slow = Simulated::of(&[at(20.0), at(41.0), at(13.0)]).unwrap();
-        assert!(slow.miss().unwrap().contains("41 seeds per minute per core at best"));
+        assert!((slow.seeds_per_minute_and_core - 41.0).abs() < 1e-9);
         assert!((slow.median_rate - 20.0).abs() < 1e-9, "{}", slow.median_rate);
-        assert_eq!(Simulated::of(&[at(60.0), at(13.0)]).unwrap().miss(), None);
     }
 
     #[test]
