@@ -105,6 +105,17 @@ enum TerminationStatus {
     NotRequested,
 }
 
+impl TerminationStatus {
+    /// Returns the status of a machine whose termination is not requested this time.
+    fn without_request(self, receipt: Receipt) -> Self {
+        if self == Self::Present && receipt != Receipt::Accepted {
+            Self::NotRequested
+        } else {
+            self
+        }
+    }
+}
+
 impl Terminator {
     pub(crate) fn new(providers: Arc<Providers>, schedulers: Schedulers) -> Self {
         let (calls, attempts) = (InFlightCalls::new(), BTreeMap::new());
@@ -311,12 +322,7 @@ async fn terminate_and_check(
         && schedulers.permit(&leader, &instance, Step::Terminate).is_err()
     {
         // The machine may also end in another way while its work is awaited.
-        return match check().await? {
-            TerminationStatus::Present if receipt != Receipt::Accepted => {
-                Ok(TerminationStatus::NotRequested)
-            }
-            status => Ok(status),
-        };
+        return Ok(check().await?.without_request(receipt));
     }
     let before = if receipt == Receipt::Lacking { None } else { Some(check().await?) };
     if let Some(status @ (TerminationStatus::Gone(_) | TerminationStatus::ShuttingDown)) = before {
@@ -333,7 +339,9 @@ async fn terminate_and_check(
         Some(TerminationStatus::Missing) => return Ok(TerminationStatus::Missing),
         Some(_) => {}
     }
-    let permit = schedulers.permit(&leader, &instance, Step::Terminate)?;
+    let Ok(permit) = schedulers.permit(&leader, &instance, Step::Terminate) else {
+        return Ok(before.unwrap_or(TerminationStatus::Present).without_request(receipt));
+    };
     leader.crash_point("terminate", "before");
     let answer = permitted.terminate(permit, provider_ref, leader.session()).await;
     leader.crash_point("terminate", "after");

@@ -7,7 +7,7 @@ use navarch_proto::{
     api::{CommandResult, HealthEventType},
     fleet::{MarkDelivered, proposal::Kind},
 };
-use navarch_provider::{HostFault, ProviderError, Restart, timestamp::millis};
+use navarch_provider::{HostFault, Restart, timestamp::millis};
 use navarch_store::leader::{Controller, LeaderSession, Report};
 
 use super::provider_steps::{self, Setback, owner};
@@ -50,9 +50,13 @@ impl HostRepairs {
             Ok(Restart::NeverExisted) => {
                 Setback::Refused("the node's provider has no such machine".to_owned())
             }
-            Err(error) => {
-                report.fail(format!("cannot request a host repair for node {}: {error}", node.id));
-                Setback::of(&error)
+            Err(setback) => {
+                report.fail(format!(
+                    "cannot request a host repair for node {}: {}",
+                    node.id,
+                    setback.reason()
+                ));
+                setback
             }
         };
         let has_time = compat::host_repairs::retries_report(&fleet, command, leader.now_ms());
@@ -67,26 +71,29 @@ impl HostRepairs {
         leader: &LeaderSession,
         node: &Node,
         command: &NodeCommand,
-    ) -> Result<Restart, ProviderError> {
+    ) -> Result<Restart, Setback> {
         let fleet = leader.view().fleet;
         let Some(instance) = fleet.instance_of(node) else { return Ok(Restart::NeverExisted) };
         let Some(provider_ref) = &instance.provider_ref else { return Ok(Restart::NeverExisted) };
         let name = instance.provider.as_str();
-        let provider = self.providers.get(&fleet, name).map_err(ProviderError::Unreachable)?;
+        let provider = self.providers.get(&fleet, name).map_err(Setback::withheld)?;
         let permitted = provider.acquire().await;
         // Recheck the drain: an operator may have uncordoned the node during the rate-limit wait,
         // and a host repair stops the machine.
         if !is_wanted(&leader.view().fleet, command) {
-            return Err(ProviderError::Invalid(format!("node {} is not drained", node.id)));
+            return Err(Setback::Refused(format!("node {} is not drained", node.id)));
         }
-        let permit = self.schedulers.permit(leader, instance, Step::RepairHost)?;
-        leader.check_lease().map_err(|doubt| ProviderError::Unreachable(doubt.to_string()))?;
+        let permit = self
+            .schedulers
+            .permit(leader, instance, Step::RepairHost)
+            .map_err(Setback::withheld)?;
+        leader.check_lease().map_err(Setback::withheld)?;
         let fault = fault(&fleet, node, command);
         leader.crash_point("repair-host", "before");
         let answer =
             permitted.repair_host(permit, provider_ref.as_str(), &fault, leader.session()).await;
         leader.crash_point("repair-host", "after");
-        provider.record_retry_after(answer)
+        Ok(provider.record_retry_after(answer)?)
     }
 }
 

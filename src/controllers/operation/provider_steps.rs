@@ -16,7 +16,19 @@ pub(super) enum Setback {
 }
 
 impl Setback {
-    pub(super) fn of(error: &ProviderError) -> Self {
+    pub(super) fn reason(&self) -> &str {
+        let (Self::Refused(reason) | Self::CouldNotRun(reason)) = self;
+        reason
+    }
+
+    /// Describes a request that Navarch itself has not sent.
+    pub(super) fn withheld(why: impl std::fmt::Display) -> Self {
+        Self::CouldNotRun(format!("the request was not sent: {why}"))
+    }
+}
+
+impl From<ProviderError> for Setback {
+    fn from(error: ProviderError) -> Self {
         match error.conclusion() {
             RetryAdvice::Final => Self::Refused(error.to_string()),
             RetryAdvice::Wait(_) | RetryAdvice::Ambiguous => Self::CouldNotRun(error.to_string()),

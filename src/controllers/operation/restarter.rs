@@ -3,7 +3,7 @@ use std::{sync::Arc, time::Duration};
 use async_trait::async_trait;
 use navarch_fleet::{CommandState, EventKind, FleetState, Instance, NodeCommand, Step};
 use navarch_proto::fleet::{MarkDelivered, advance_operation::Change, proposal::Kind};
-use navarch_provider::{ProviderError, Restart};
+use navarch_provider::Restart;
 use navarch_store::leader::{Controller, LeaderSession, Report};
 
 use super::{
@@ -53,9 +53,13 @@ impl Restarter {
             Ok(Restart::NeverExisted) => {
                 Some(Setback::Refused("the node's provider has no such machine".to_owned()))
             }
-            Err(error) => {
-                report.fail(format!("cannot restart instance {}: {error}", instance.id));
-                Some(Setback::of(&error))
+            Err(setback) => {
+                report.fail(format!(
+                    "cannot restart instance {}: {}",
+                    instance.id,
+                    setback.reason()
+                ));
+                Some(setback)
             }
         };
         let fleet = leader.view().fleet;
@@ -71,13 +75,14 @@ impl Restarter {
         &self,
         leader: &LeaderSession,
         instance: &Instance,
-    ) -> Result<Restart, ProviderError> {
+    ) -> Result<Restart, Setback> {
         let provider = self.providers.get(&leader.view().fleet, instance.provider.as_str());
-        let provider = provider.map_err(ProviderError::Unreachable)?;
+        let provider = provider.map_err(Setback::withheld)?;
         let Some(provider_ref) = &instance.provider_ref else { return Ok(Restart::NeverExisted) };
         let permitted = provider.acquire().await;
-        leader.check_lease().map_err(|doubt| ProviderError::Unreachable(doubt.to_string()))?;
-        let permit = self.schedulers.permit(leader, instance, Step::Restart)?;
+        leader.check_lease().map_err(Setback::withheld)?;
+        let permit =
+            self.schedulers.permit(leader, instance, Step::Restart).map_err(Setback::withheld)?;
         leader.crash_point("restart", "before");
         let answer = permitted.restart(permit, provider_ref.as_str(), leader.session()).await;
         leader.crash_point("restart", "after");

@@ -7,7 +7,6 @@ use navarch_fleet::{
 use navarch_host::Mutex;
 use navarch_notify::is_scheduler;
 use navarch_proto::fleet::NotifierSpec;
-use navarch_provider::ProviderError;
 use navarch_store::{leader::LeaderSession, liveness::Liveness};
 
 use super::{
@@ -94,12 +93,12 @@ impl Schedulers {
         leader: &LeaderSession,
         instance: &Instance,
         step: Step,
-    ) -> Result<(Permit, Clearance), ProviderError> {
+    ) -> Result<(Permit, Clearance), String> {
         let (fleet, now) = (leader.view().fleet, LogTime::from_ms(leader.now_ms()));
         let permit = fleet.gate(now).check_call(instance, step).map_err(|denial| denial.reason);
         let clearance =
             || fleet.clear_call(instance, step, |node| self.observe(&fleet, node, now), now);
-        permit.and_then(|permit| Ok((permit, clearance()?))).map_err(ProviderError::Unreachable)
+        permit.and_then(|permit| Ok((permit, clearance()?)))
     }
 
     /// Stores a scheduler's poll result, and drops the results of schedulers that are no longer

@@ -342,17 +342,22 @@ async fn refusal_of_one_gpus_reset_does_not_skip_the_reset_of_all_gpus() {
     assert_eq!(cluster.fleet.progress(NODE), "fault reset-gpu running");
 }
 
-#[tokio::test(flavor = "current_thread")]
-async fn spare_is_kept_until_the_dead_job_has_left() {
-    let training = || Work { can_use_spare: true, ..job("training", &[0, 1]) };
-    let mut cluster = Cluster::new(vec![training()], &[], |pool| pool.spares = 1).await;
-    cluster.scheduler.change("n2", |node| node.work = vec![training()]);
+/// Lowers the target so that one node becomes a spare, and returns that node's name.
+async fn reserve_spare(cluster: &mut Cluster) -> String {
     let spares =
         Spares::new(Arc::clone(&cluster.fleet.world.liveness), cluster.fleet.schedulers.clone());
     cluster.fleet.controllers.push(Box::new(spares));
     cluster.fleet.scale(4);
     let hold = cluster.calls_within(20, "hold").await.remove(0);
-    let spare = &hold["hold ".len().."hold n5".len()];
+    hold["hold ".len().."hold n5".len()].to_owned()
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn spare_is_kept_until_the_dead_job_has_left() {
+    let training = || Work { can_use_spare: true, ..job("training", &[0, 1]) };
+    let mut cluster = Cluster::new(vec![training()], &[], |pool| pool.spares = 1).await;
+    cluster.scheduler.change("n2", |node| node.work = vec![training()]);
+    let spare = reserve_spare(&mut cluster).await;
     cluster.fleet.event(NODE, fault(79, "reboot", "")).await;
     let calls = cluster.calls_within(25, "").await;
     assert!(calls.contains(&format!("keep n2,{spare} for training")), "{calls:?}");
@@ -364,12 +369,7 @@ async fn spare_is_kept_until_the_dead_job_has_left() {
 async fn spare_is_kept_for_the_job_of_a_node_that_its_scheduler_misses_first() {
     let training = Work { can_use_spare: true, ..job("training", &[0, 1]) };
     let mut cluster = Cluster::new(vec![training], &[], |pool| pool.spares = 1).await;
-    let spares =
-        Spares::new(Arc::clone(&cluster.fleet.world.liveness), cluster.fleet.schedulers.clone());
-    cluster.fleet.controllers.push(Box::new(spares));
-    cluster.fleet.scale(4);
-    let hold = cluster.calls_within(20, "hold").await.remove(0);
-    let spare = &hold["hold ".len().."hold n5".len()];
+    let spare = reserve_spare(&mut cluster).await;
     cluster.scheduler.change("n1", |node| {
         (node.is_responding, node.not_ready) = (false, Some("NOT_RESPONDING".to_owned()))
     });
@@ -417,4 +417,23 @@ async fn pods_of_a_lost_machine_are_released_only_if_its_provider_says_that_it_i
         cluster.calls_within(10, "out of service n1: false").await.len(),
         usize::from(is_off)
     );
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn restart_that_waits_for_a_silent_scheduler_does_not_blame_the_provider() {
+    let mut cluster = Cluster::running(Vec::new()).await;
+    let at = cluster.fleet.controllers.iter().position(|one| one.name() == "restarter").unwrap();
+    let restarter = cluster.fleet.controllers.remove(at);
+    cluster.fleet.world.cloud().offer_restarts();
+    cluster.scheduler.change("n1", |node| node.is_responding = false);
+    cluster.fleet.lose(NODE).await;
+    cluster.calls_within(30, "").await;
+    assert_eq!(cluster.fleet.progress(NODE), "unreachable restart running");
+    cluster.scheduler.silence(true);
+    cluster.calls_within(60, "").await;
+    cluster.fleet.controllers.push(restarter);
+    cluster.fleet.run(1).await;
+    let fleet = cluster.fleet.world.fleet();
+    let message = &fleet.node(NODE).unwrap().operation().unwrap().message;
+    assert!(message.starts_with("the request was not sent: waiting for any work"), "{message}");
 }
