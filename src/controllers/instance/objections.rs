@@ -20,7 +20,9 @@ pub(crate) fn of_operation(
         let Some(pool) = fleet.pool(instance.pool.as_str()) else { return false };
         // The machine would tie its pool to a zone that a launch group has left.
         let mut left = pool.active_group().into_iter().flat_map(|group| &group.full_zones);
-        fleet.pool_counts(pool.name.as_str()).size() < fleet.wanted_size(pool)
+        // As in a scale-down, launches count only once the provider has confirmed them.
+        let counts = fleet.pool_counts(pool.name.as_str());
+        counts.size().saturating_sub(counts.provisioning) < fleet.wanted_size(pool)
             && !left.any(|one| *one.region == *instance.region && *one.zone == *instance.zone)
     };
     let change = match node.operation()?.cause {

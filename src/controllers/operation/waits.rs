@@ -1,7 +1,7 @@
 //! Raises an alert for every drain, operation or scale-down that has no end in sight, and for
 //! every lost agent whose jobs only an operator can save.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use navarch_fleet::{
     Cause, Decision, FleetState, Gate, GateRule, JobRule, LogTime, Node, Observed, Occupancy,
@@ -27,10 +27,10 @@ pub(crate) struct Waits(pub(crate) Schedulers);
 impl ProblemSource for Waits {
     fn problems(&self, fleet: &FleetState, now_ms: u64) -> Vec<Problem> {
         let now = LogTime::from_ms(now_ms);
-        let mut gate = fleet.gate(now);
+        let (mut gate, earlier) = (fleet.gate(now), EarlierDrains::of(fleet, now));
         let waits = fleet.tracked_nodes().filter_map(|node| {
             let (text, lasting) = self
-                .for_work(fleet, &mut gate, node, now)
+                .for_work(fleet, &mut gate, &earlier, node, now)
                 .or_else(|| Some((for_step(fleet, &mut gate, node, now)?, Duration::ZERO)))?;
             Some(Problem::of_node(ProblemKind::Waiting, node, text).confirm_after(lasting))
         });
@@ -78,6 +78,7 @@ impl Waits {
         &self,
         fleet: &FleetState,
         gate: &mut Gate<'_>,
+        earlier: &EarlierDrains<'_>,
         node: &Node,
         now: LogTime,
     ) -> Option<(String, Duration)> {
@@ -106,7 +107,8 @@ impl Waits {
         if is_clear || (is_in_time && seen.obstacle.is_none()) {
             return None;
         }
-        let since = node.drain_requested_at().or(operation.map(|one| one.created_at));
+        let since = earlier.began_at(node).or(node.drain_requested_at());
+        let since = since.or(operation.map(|one| one.created_at));
         let is_long = since.or(node.maintenance_since())?.plus_ms(LONG_MS) <= now;
         let is_stuck = seen.obstacle.is_some() || matches!(seen.occupancy, Occupancy::Unknown(_));
         let lasting = match deadline {
@@ -116,13 +118,37 @@ impl Waits {
             // The eviction follows at the scheduler's next poll.
             Some(_) => STUCK_FOR,
             None if is_long => Duration::ZERO,
-            // The wait may have begun before an operation took over.
+            // The drain may have been requested again since the wait began.
             None => Duration::from_millis(LONG_MS),
         };
         let text = describe(node, &seen, deadline, now);
         let Some(instance) = terminating else { return Some((text, lasting)) };
         let force = format!("navarch instance terminate {} --force", instance.id);
         Some((format!("{text}; to end the work, run `{force}`"), lasting))
+    }
+}
+
+/// The operations that have ended during their drain within the last hour, by node and time of the end.
+struct EarlierDrains<'a>(BTreeMap<(&'a str, LogTime), &'a Operation>);
+
+impl<'a> EarlierDrains<'a> {
+    fn of(fleet: &'a FleetState, now: LogTime) -> Self {
+        let drains = fleet.finished_operations().filter_map(|one| {
+            let ended_at = one.finished_at.filter(|at| now < at.plus_ms(LONG_MS))?;
+            let was_draining = one.drain.is_some() && !one.has_done(Step::Drain);
+            was_draining.then_some(((one.node_id.as_str(), ended_at), &**one))
+        });
+        Self(drains.collect())
+    }
+
+    /// Returns the start of the first drain that the node's operation has taken over.
+    fn began_at(&self, node: &Node) -> Option<LogTime> {
+        let before = |one: &Operation| {
+            let earlier = self.0.get(&(node.id.as_str(), one.created_at))?;
+            (earlier.id < one.id).then_some(*earlier)
+        };
+        let first = std::iter::successors(before(node.operation()?), |one| before(one)).last()?;
+        first.started_at.or(Some(first.created_at))
     }
 }
 

@@ -56,8 +56,14 @@ impl FleetState {
                 launches_paused(machines, place, reason, until.to_timestamp(), pool)
             ));
         }
+        // A lost machine proves nothing, and its repair may be waiting for these launches.
+        let is_lost = |one: &Instance| {
+            self.supports(Feature::Effects)
+                && self.node_of_instance(one.id.as_str()).is_some_and(|node| node.is_lost())
+        };
         let is_tried = |one: &&Arc<Instance>| {
             one.is_live()
+                && !is_lost(one)
                 && !one.adopted
                 && one.created_at >= *since
                 && one.launch_place() == *place

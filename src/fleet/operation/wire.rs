@@ -287,7 +287,12 @@ impl FleetState {
             (Step::Check, _) => "waiting for the result of the active check",
             (Step::Restart, _) => "waiting for the provider to restart the machine",
             (Step::RepairHost, _) => "waiting for the provider to repair the host",
-            (Step::AwaitCloud, _) => "waiting for the cloud's announced interruption to end",
+            (Step::AwaitCloud, _) => {
+                let text = "waiting for the cloud's announced interruption to end".to_owned();
+                let notice = node.interruption(self.settings(), self.log_time());
+                let due = notice.and_then(Condition::interrupts_at);
+                return (text, due.filter(|at| self.log_time() < *at));
+            }
             (Step::Verify, _) if self.driver_result(node, operation, self.log_time()).is_none() => {
                 "waiting for the agent to report the GPU driver's version"
             }

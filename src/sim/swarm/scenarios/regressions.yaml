@@ -3095,3 +3095,48 @@ events: [
   {at: 7215, target: 0, command: {kind: raise-level}},
   {at: 7215, target: 0, command: {kind: raise-level}},
   ]
+---
+seed: 970002806
+level: 4
+duration: 57600
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 0, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 16, zones: [2, 0], falls_back: false}, rack_size: 4}
+events: [
+  {at: 719, target: 16, command: {kind: restore, age: 900}},
+  {at: 719, target: 16, fault: {kind: termination-refusals, lasts: 1800}},
+  {at: 1079, target: 16, fault: {kind: launch-refusals, error: rate-limited, lasts: 2400}},
+  {at: 1525, target: 36, fault: {kind: orphan, has_agent: true}},
+  {at: 1879, target: 1, fault: {kind: gang, nodes: 2, lasts: 3600, returns_every: 1560}},
+  {at: 2299, target: 0, fault: {kind: gang, nodes: 3, lasts: 3600, returns_every: null}},
+  ]
+---
+seed: 970002696
+level: 4
+duration: 57600
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 100, strict_resets: true, ignores_gpu_processes: true, job_gap: 60, pools: [{min_nodes: 0, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 3, max_nodes: 4, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [1, 0], falls_back: false, single_zone: true}}
+events: [
+  {at: 0, target: 0, fault: {kind: jobs, count: 8}},
+  {at: 740, target: 0, fault: {kind: launch-refusals, error: rate-limited, lasts: 2400}},
+  {at: 970, target: 0, command: {kind: terminate, deadline: 300}},
+  {at: 2958, target: 27, fault: {kind: bad-launches, defect: never-joins, count: 3}},
+  {at: 4627, target: 30, fault: {kind: stopped-machine}},
+  ]
+---
+seed: 970007260
+level: 4
+duration: 14400
+setup: {workloads: webhook, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 100, strict_resets: true, ignores_gpu_processes: true, job_gap: 60, pools: [{min_nodes: 5, nodes: 10, max_nodes: 14, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 4, max_nodes: 7, spares: 1, auto_replace: false, repairs: [reboot, repair-host], preflight: null, reserved: true, autoscaling: scheduled, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 4803, target: 17, command: {kind: rollout, action: reset-gpu, max_unavailable: 4, max_surge: null, deadline: null}},
+  {at: 5814, target: 19, fault: {kind: leader-change}},
+  ]
+---
+seed: 970007853
+level: 4
+duration: 14400
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 100, waiting_agents: true, ignores_gpu_processes: true, job_gap: 600, pools: [{min_nodes: 4, nodes: 7, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: observe, replace: manual, selects: false}}], site: {boot_minutes: 5, zones: [2, 3, 4], falls_back: false}}
+events: [
+  {at: 3003, target: 22, fault: {kind: notice, notice: maintenance, lead: 3600, withdrawn_after: 30}},
+  {at: 3103, target: 22, fault: {kind: endless-job}},
+  {at: 6027, target: 8, fault: {kind: notice, notice: reboot, lead: 6000, withdrawn_after: null}},
+  {at: 6365, target: 5, command: {kind: set-mode, mode: cordon}},
+  ]
