@@ -1,11 +1,13 @@
 use futures::FutureExt as _;
+use navarch_fleet::ENVELOPE_FORMAT;
 use navarch_proto::{
     api::HealthStatus,
     fleet::{
-        Autoscaling, DeclareLost, Reactive, RecordTermination, ScalePool, Scheduled,
-        TerminateInstance, Window, autoscaling::Strategy,
+        Autoscaling, DeclareLost, Envelope, Proposal, Reactive, RecordTermination, ScalePool,
+        Scheduled, TerminateInstance, Window, autoscaling::Strategy,
     },
 };
+use prost::Message as _;
 
 use super::*;
 use crate::{
@@ -330,6 +332,23 @@ async fn terminated_instances_do_not_count_as_capacity() {
     let unavailable = unavailable(&fleet, world.now_ms()).get("a").copied().unwrap_or_default();
     let view = view(&fleet, spec, pool, ResolvedMetrics::default(), unavailable);
     assert_eq!((view.healthy, view.size, view.booting), (2, 2, 0));
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn autoscaler_does_not_compensate_for_a_lost_node_whose_operation_is_not_planned_yet() {
+    let world = running(scaled(3, 6), 3, 50.0);
+    let (node_id, node_revision) = ("m-i1".to_owned(), world.node("m-i1").revision.0);
+    let lost = Kind::DeclareLost(DeclareLost { node_id, node_revision, ..Default::default() });
+    let envelope = Envelope {
+        format: ENVELOPE_FORMAT,
+        log_time_ms: world.now_ms(),
+        proposal: Some(Proposal { kind: Some(lost) }),
+        ..Default::default()
+    };
+    let mut fleet = FleetState::clone(&world.fleet());
+    fleet.apply(1_000, &envelope.encode_to_vec()).unwrap();
+    assert!(fleet.node("m-i1").is_some_and(|node| node.is_lost() && node.operation().is_none()));
+    assert_eq!(unavailable(&fleet, world.now_ms())["a"].to_be_replaced, 1);
 }
 
 #[tokio::test(flavor = "current_thread")]
