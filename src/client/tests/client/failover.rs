@@ -14,7 +14,7 @@ use navarch_client::{
     Balance, CallError, CallOptions, Client, ClientOptions, Failure,
     rpc::{GetNode, ListNodes, RegisterNode},
 };
-use navarch_host::{Clock, Network, ServerSocket, Stream, SystemNetwork};
+use navarch_host::{Clock, FakeClock, Network, ServerSocket, Stream, SystemNetwork};
 use navarch_proto::api::{GetNodeRequest, ListNodesRequest, RegisterNodeRequest};
 use tokio::net::TcpListener;
 use tonic::{Code, Status};
@@ -42,30 +42,29 @@ async fn list(client: &Client) -> Result<String, CallError> {
 async fn client_fails_over_from_killed_replica_and_reuses_it_after_restart() {
     let script = Script::new();
     let mocks: Vec<_> = (0..3).map(|_| MockReplica::start(&script)).collect();
-    let client = client(&mocks.iter().collect::<Vec<_>>(), options());
+    let time = FakeClock::new(0);
+    let options = ClientOptions { clock: Clock::fake(Arc::clone(&time)), ..options() };
+    let client = client(&mocks.iter().collect::<Vec<_>>(), options);
     let [first, second, third] = <[MockReplica; 3]>::try_from(mocks).ok().unwrap();
     for number in 0..30 {
         register(&client, number).await.unwrap();
         list(&client).await.unwrap();
     }
     let address = first.kill();
-    let clock = Clock::system();
-    let killed = clock.now();
+    // The client's clock stands still, so a call that waited for a timeout or a delay would not end.
     for number in 30..90 {
         let endpoint = register(&client, number).await.unwrap();
         assert!(endpoint == second.address || endpoint == third.address);
     }
-    assert!(clock.now().since(killed) < Duration::from_secs(1));
     let first = MockReplica::start_at(address, &script, None);
     script.lock().calls.clear();
-    let started = clock.now();
-    while script.count(&first.address, "ListNodes") == 0 {
+    for round in 1.. {
         list(&client).await.unwrap();
-        assert!(
-            clock.now().since(started) < Duration::from_secs(10),
-            "the restarted replica was never called"
-        );
-        clock.sleep(Duration::from_millis(20)).await;
+        if script.count(&first.address, "ListNodes") > 0 {
+            break;
+        }
+        assert!(round < 500, "the restarted replica was not called within ten seconds");
+        time.advance(Duration::from_millis(20)).await;
     }
 }
 
