@@ -93,11 +93,26 @@ pub(super) async fn revive(
     id: Path<String>,
 ) -> Response {
     service.cloud_state.lock().broken.remove(id.as_str());
-    restart(service, request_info, id).await
+    restart_agent(service, request_info, id).await
 }
 
 /// Handles `POST /v1/instances/{id}/restart` and `POST /v1/instances/{id}/repair`.
 pub(super) async fn restart(
+    service: State<Service>,
+    request_info: RequestInfo,
+    id: Path<String>,
+) -> Response {
+    if service.cloud_state.has_fault(CloudFault::Refuses) {
+        return reply::expired_key();
+    }
+    let mut response = restart_agent(service, request_info, id).await;
+    if response.status().is_success() {
+        *response.status_mut() = StatusCode::ACCEPTED;
+    }
+    response
+}
+
+async fn restart_agent(
     State(service): State<Service>,
     mut request_info: RequestInfo,
     Path(id): Path<String>,

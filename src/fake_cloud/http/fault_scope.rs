@@ -2,7 +2,7 @@ use std::{convert::Infallible, net::SocketAddr};
 
 use axum::{
     extract::FromRequestParts,
-    http::{HeaderMap, StatusCode, header, request::Parts},
+    http::{HeaderMap, header, request::Parts},
     response::{IntoResponse, Response},
 };
 use navarch_provider::fake::CloudFault;
@@ -80,11 +80,7 @@ impl FaultScope {
 
     fn fault_before(&self) -> Option<Response> {
         if self.service.cloud_state.has_fault(CloudFault::Refuses) {
-            return Some(reply::error(
-                StatusCode::UNAUTHORIZED,
-                "unauthorized",
-                "the key has expired",
-            ));
+            return Some(reply::expired_key());
         }
         let (kind, delay) = self.hit.fault?;
         match kind {

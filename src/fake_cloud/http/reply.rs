@@ -30,6 +30,10 @@ pub(super) fn no_such_machine(id: &str) -> Response {
     error(StatusCode::NOT_FOUND, "not_found", message)
 }
 
+pub(super) fn expired_key() -> Response {
+    error(StatusCode::UNAUTHORIZED, "unauthorized", "the key has expired")
+}
+
 pub(super) fn internal(message: &str) -> Response {
     error(StatusCode::INTERNAL_SERVER_ERROR, "internal", message)
 }

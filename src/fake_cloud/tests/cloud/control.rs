@@ -83,3 +83,14 @@ async fn fake_cloud_kill_endpoint_can_stop_an_agent_terminate_a_machine_or_remov
     assert_eq!(kill(&ids[0], r#"{"machine":"explodes"}"#).await.error(), (422, "invalid_request"));
     assert_eq!(cloud.ledger().await.last().unwrap()["live_by_pool"], json!({"p": 1}));
 }
+
+#[tokio::test]
+async fn restart_is_accepted_unless_the_cloud_refuses_every_request() {
+    let cloud = Cloud::start().await;
+    let path =
+        format!("/v1/instances/{}/restart", cloud.order("i-1", &body("p", "l4-1x")).await.id());
+    assert_eq!(cloud.send(Method::POST, &path, &[], "").await.status, 202);
+    let fault = json!({"kind": "refuses"});
+    cloud.send(Method::PUT, "/v1/admin/cloud-fault", &[], fault.to_string()).await;
+    assert_eq!(cloud.send(Method::POST, &path, &[], "").await.error(), (401, "unauthorized"));
+}
