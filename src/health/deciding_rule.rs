@@ -1,7 +1,7 @@
 use std::collections::HashMap;
 
 use navarch_proto::{
-    api::{DecidingEvent, HealthCheckResult, HealthEvent, HealthStatus},
+    api::{DecidingEvent, HealthCheckResult, HealthEvent, HealthEventType, HealthStatus},
     fleet::HealthFinding,
 };
 
@@ -107,7 +107,10 @@ impl DecidingRule {
 
 /// Formats an event as a suffix for a reason, such as `, GPU 3, xid: GPU has fallen off the bus`.
 pub(super) fn describe(event: &HealthEvent) -> String {
-    let kind = event::type_name(event.event_type());
+    let kind = match event.event_type() {
+        HealthEventType::Unknown => String::new(),
+        kind => format!(", {}", event::type_name(kind)),
+    };
     let location = match event.gpu_index {
         index if index < 0 => String::new(),
         index => format!(", GPU {index}"),
@@ -116,5 +119,5 @@ pub(super) fn describe(event: &HealthEvent) -> String {
         "" => String::new(),
         message => format!(": {message}"),
     };
-    format!("{location}, {kind}{message}")
+    format!("{location}{kind}{message}")
 }

@@ -123,7 +123,7 @@ mod tests {
         );
         assert_eq!(
             [41, 300, 10_000, 600_000].map(|s| span(Duration::from_secs(s))),
-            ["41 s", "5 min", "2 h", "7 days"]
+            ["41 s", "5 min", "3 h", "7 days"]
         );
         assert_eq!(counted(1, "thing", "things"), "One thing");
     }

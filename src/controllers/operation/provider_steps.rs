@@ -29,6 +29,10 @@ impl Setback {
 
 impl From<ProviderError> for Setback {
     fn from(error: ProviderError) -> Self {
+        // The operation has its own retry delays.
+        if let ProviderError::RateLimited { message, .. } = error {
+            return Self::CouldNotRun(format!("rate limited: {message}"));
+        }
         match error.conclusion() {
             RetryAdvice::Final => Self::Refused(error.to_string()),
             RetryAdvice::Wait(_) | RetryAdvice::Ambiguous => Self::CouldNotRun(error.to_string()),

@@ -183,12 +183,16 @@ impl Condition {
         self.interrupts_at().map(|at| at.minus_ms(NEAR_MS))
     }
 
-    /// Returns whether this is a cloud interruption notice that ended at least 30 minutes ago.
-    pub(crate) fn is_expired(&self, now: LogTime) -> bool {
-        let Some(at) = self.interrupts_at() else { return false };
+    /// Returns when a cloud interruption notice expires: 30 minutes after its end.
+    pub(crate) fn expires_at(&self) -> Option<LogTime> {
+        let at = self.interrupts_at()?;
         // A termination notice stays active while it is reported, because the cloud may act late.
         let end = if self.is_reboot { self.window_end.unwrap_or(at) } else { self.last_seen };
-        at.max(end).plus_ms(NOTICE_GRACE_MS) <= now
+        Some(at.max(end).plus_ms(NOTICE_GRACE_MS))
+    }
+
+    pub(crate) fn is_expired(&self, now: LogTime) -> bool {
+        self.expires_at().is_some_and(|at| at <= now)
     }
 
     /// Returns whether an operator's override is active. An early override of a cloud interruption

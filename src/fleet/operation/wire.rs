@@ -289,9 +289,9 @@ impl FleetState {
             (Step::RepairHost, _) => "waiting for the provider to repair the host",
             (Step::AwaitCloud, _) => {
                 let text = "waiting for the cloud's announced interruption to end".to_owned();
-                let notice = node.interruption(self.settings(), self.log_time());
-                let due = notice.and_then(Condition::interrupts_at);
-                return (text, due.filter(|at| self.log_time() < *at));
+                let holds = |one: &&Condition| one.holds(self.settings(), self.log_time());
+                let notices = node.conditions().iter().filter(holds);
+                return (text, notices.filter_map(Condition::expires_at).max());
             }
             (Step::Verify, _) if self.driver_result(node, operation, self.log_time()).is_none() => {
                 "waiting for the agent to report the GPU driver's version"

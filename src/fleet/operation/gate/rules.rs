@@ -176,7 +176,10 @@ impl Request<'_> {
         let near_at = self.notice()?.near_at().filter(|at| self.now < *at)?;
         let is_unused =
             self.witness == Witness::Idle && self.operation.has_done(Step::LaunchReplacement);
-        let reason = "the node's work may continue until 65 minutes before the interruption";
+        let reason = match self.fleet.supports(Feature::Effects) {
+            true => "the drain starts 65 minutes before the interruption",
+            false => "the node's work may continue until 65 minutes before the interruption",
+        };
         (self.step == Step::Drain && !is_unused).then(|| (reason.to_owned(), Some(near_at)))
     }
 
