@@ -63,6 +63,9 @@ pub(crate) fn answer_hello(
         context.levels.learn_hold(request.level_hold.as_ref());
     }
     let config = &context.config;
+    // A guard in the message below would still be held while `own_report` takes a second one, and a
+    // change of leader between the two would block both.
+    let leader_id = context.leadership.borrow().leader.map_or(0, |leader| leader.0);
     let mut response = peer::HelloResponse {
         formed: context.running().is_some(),
         identity: Some(identity),
@@ -70,7 +73,7 @@ pub(crate) fn answer_hello(
         address: config.advertised.clone(),
         public_address: config.public_address.clone(),
         wall_clock_ms: context.callers_clock.wall_ms(),
-        leader_id: context.leadership.borrow().leader.map_or(0, |leader| leader.0),
+        leader_id,
         bootstrap: config.bootstrap,
         initial_replicas: config
             .initial_replicas

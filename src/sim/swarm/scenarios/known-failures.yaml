@@ -334,7 +334,7 @@ events: [
   {at: 6947, target: 0, command: {kind: raise-level}},
   ]
 ---
-# pages-are-needed: the fleet's breaker stays open and pages after all of its nodes have been removed
+# pages-are-needed: the fleet's breaker stays open and pages when only one silent node is left
 seed: 665
 level: 4
 duration: 14400
