@@ -305,6 +305,19 @@ async fn zone_circuit_breaker_closes_when_the_zone_has_no_nodes() {
 }
 
 #[tokio::test(flavor = "current_thread")]
+async fn one_silent_node_does_not_keep_the_fleets_breaker_open() {
+    let world = nodes(8, one_zone);
+    let mut leader = Leader::of(&world);
+    leader.live(&world, 60, 8).await;
+    assert_eq!(open(&world)[0], "the fleet");
+    for number in 1..8 {
+        world.accept(Kind::ForgetNode(ForgetNode { node_id: format!("n{number}") }));
+    }
+    leader.live(&world, WINDOW_S + 10, 8).await;
+    assert_eq!(open(&world), [""; 0]);
+}
+
+#[tokio::test(flavor = "current_thread")]
 async fn acknowledgment_of_a_pools_breaker_ends_when_more_nodes_go_silent() {
     let world = nodes(20, one_zone);
     let mut leader = Leader::of(&world);

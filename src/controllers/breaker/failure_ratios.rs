@@ -232,7 +232,7 @@ impl<'a> FailureRatios<'a> {
         let (mass, calm) = if group.key == self.whole.key {
             let everywhere = !self.any_heartbeat || self.zones.values().all(is_mostly);
             let somewhere = self.zones.values().any(|zone| self.is_calm(zone.share));
-            (everywhere, (self.any_heartbeat && somewhere) || self.zones.is_empty())
+            (everywhere, (self.any_heartbeat && somewhere) || group.share.troubled() <= 1)
         } else {
             (is_mostly(group), self.is_calm(group.share))
         };

@@ -52,23 +52,41 @@ impl BreakerKey {
 
 pub(super) fn problems(fleet: &FleetState, now: LogTime) -> Vec<Problem> {
     let all = open_breakers(fleet, now);
-    let problem = |(key, open): (&BreakerKey, &Open<'_>)| {
-        let is_hidden = open.breaker.force(now).is_some()
+    let is_hidden = |(key, open): &(&BreakerKey, &Open<'_>)| {
+        open.breaker.force(now).is_some()
             || fleet.is_part_of_open_domain(key, now)
-            || is_explained(&all, key, open);
+            || is_explained(&all, key, open)
+    };
+    let hidden: BTreeMap<_, _> = all.iter().filter(is_hidden).collect();
+    let problem = |(key, open): (&BreakerKey, &Open<'_>)| {
         let BreakerCounts { lost, silent, unhealthy, .. } = open.counts();
         let problem = Problem {
             nodes: open.failed.clone(),
-            is_hidden,
+            is_hidden: hidden.contains_key(key),
             is_recovering: open.is_calm(),
             failures: [lost, silent, unhealthy].into_iter().map(|count| count as usize).sum(),
             ..describe(key, open, now)
         };
-        problem.since(open.breaker.open_since(now)).alert_after(OPEN_FOR)
+        let covered = open.overlapping.iter().filter_map(|other| hidden.get(other).copied());
+        problem.since(open.breaker.open_since(now)).alert_after(alert_delay(open, covered, now))
     };
     let mut problems: Vec<_> = all.iter().map(problem).collect();
     name_other_failures(&all, &mut problems);
     problems
+}
+
+/// Returns the delay of a breaker's alert. A delay that was running for a breaker that it hides
+/// continues, so that an outage that spreads does not postpone its alert.
+fn alert_delay<'a>(
+    open: &Open<'_>,
+    hidden: impl Iterator<Item = &'a Open<'a>>,
+    now: LogTime,
+) -> Duration {
+    let left = |earlier: &Open<'_>| {
+        let (own, earlier) = (open.breaker.open_since(now)?, earlier.breaker.open_since(now)?);
+        OPEN_FOR.checked_sub(Duration::from_millis(own.as_ms().checked_sub(earlier.as_ms())?))
+    };
+    hidden.filter(|one| !one.is_calm()).filter_map(left).min().unwrap_or(OPEN_FOR)
 }
 
 /// Adds the failed nodes that only a hidden breaker covers to the problem that stands for it.
