@@ -6,7 +6,11 @@ use navarch_proto::{
     fleet::{BreakerForce, BreakerScope, Observation, OverrideBreaker, PausePool, proposal::Kind},
 };
 
-use crate::testing::fixture::{Fixture, HOUR, NODE};
+use crate::{
+    alert::sources::ProblemSource as _,
+    operation::waits::Waits,
+    testing::fixture::{Fixture, HOUR, NODE},
+};
 
 const DAY: u64 = 24 * HOUR;
 
@@ -110,6 +114,24 @@ async fn announced_cloud_reboot_causes_no_replacement_despite_missed_heartbeats(
     assert_eq!(fleet.progress(NODE), "interruption verify running");
     fleet.report(NODE, vec![notice]).await;
     assert_eq!((fleet.status(NODE), fleet.requested()), (NodeStatus::Active, vec![]));
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn termination_that_stays_announced_long_after_its_time_is_a_problem() {
+    let mut fleet = Fixture::new().await;
+    fleet.configure(|spec| spec.pools[0].auto_replace = false);
+    let notice = fleet.notice(HOUR);
+    fleet.report(NODE, vec![notice.clone()]).await;
+    fleet.finish_drain(NODE).await;
+    let mut problems = Vec::new();
+    for _ in 0..4 {
+        fleet.run(25 * 60).await;
+        fleet.report(NODE, vec![notice.clone()]).await;
+        assert_eq!(fleet.progress(NODE), "interruption await-cloud running");
+        let waits = Waits(fleet.schedulers.clone());
+        problems.push(waits.problems(&fleet.world.fleet(), fleet.world.now_ms()).len());
+    }
+    assert_eq!(problems, [0, 0, 0, 1]);
 }
 
 #[tokio::test(flavor = "current_thread")]

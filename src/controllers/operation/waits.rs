@@ -1,7 +1,7 @@
 //! Raises an alert for every drain, operation or scale-down that has no end in sight, and for
 //! every lost agent whose jobs only an operator can save.
 
-use std::{collections::BTreeMap, time::Duration};
+use std::{cell::OnceCell, collections::BTreeMap, time::Duration};
 
 use navarch_fleet::{
     Cause, Decision, FleetState, Gate, GateRule, JobRule, LogTime, Node, Observed, Occupancy,
@@ -27,7 +27,7 @@ pub(crate) struct Waits(pub(crate) Schedulers);
 impl ProblemSource for Waits {
     fn problems(&self, fleet: &FleetState, now_ms: u64) -> Vec<Problem> {
         let now = LogTime::from_ms(now_ms);
-        let (mut gate, earlier) = (fleet.gate(now), EarlierDrains::of(fleet, now));
+        let (mut gate, earlier) = (fleet.gate(now), OnceCell::new());
         let waits = fleet.tracked_nodes().filter_map(|node| {
             let (text, lasting) = self
                 .for_work(fleet, &mut gate, &earlier, node, now)
@@ -74,11 +74,11 @@ impl Waits {
     }
 
     /// Describes a wait for a node's work that needs a person, and how long it must last for that.
-    fn for_work(
+    fn for_work<'a>(
         &self,
-        fleet: &FleetState,
+        fleet: &'a FleetState,
         gate: &mut Gate<'_>,
-        earlier: &EarlierDrains<'_>,
+        earlier: &OnceCell<EarlierDrains<'a>>,
         node: &Node,
         now: LogTime,
     ) -> Option<(String, Duration)> {
@@ -107,6 +107,7 @@ impl Waits {
         if is_clear || (is_in_time && seen.obstacle.is_none()) {
             return None;
         }
+        let earlier = earlier.get_or_init(|| EarlierDrains::of(fleet, now));
         let since = earlier.began_at(node).or(node.drain_requested_at());
         let since = since.or(operation.map(|one| one.created_at));
         let is_long = since.or(node.maintenance_since())?.plus_ms(LONG_MS) <= now;
@@ -193,7 +194,9 @@ fn describe(node: &Node, seen: &Observed, deadline: Option<LogTime>, now: LogTim
 /// an operator who has stopped it. Stopped and blocked operations are problems of their own.
 fn for_step(fleet: &FleetState, gate: &mut Gate<'_>, node: &Node, now: LogTime) -> Option<String> {
     let operation = node.operation().filter(|one| one.state == OperationState::Running)?;
-    let step = operation.step().filter(|step| !step.is_passive() && *step != Step::Check)?;
+    // These steps have timeouts or problems of their own.
+    let is_watched = |step: &Step| matches!(step, Step::Verify | Step::AwaitOwner | Step::Check);
+    let step = operation.step().filter(|step| !is_watched(step))?;
     let since = operation.done.last().map_or(operation.created_at, |one| one.at);
     if now < since.max(operation.started_at.unwrap_or(since)).plus_ms(LONG_MS) {
         return None;

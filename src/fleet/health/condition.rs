@@ -183,16 +183,17 @@ impl Condition {
         self.interrupts_at().map(|at| at.minus_ms(NEAR_MS))
     }
 
-    /// Returns when a cloud interruption notice expires: 30 minutes after its end.
-    pub(crate) fn expires_at(&self) -> Option<LogTime> {
+    /// Returns when a cloud interruption should be over: 30 minutes after its announced end.
+    pub(crate) fn over_at(&self) -> Option<LogTime> {
         let at = self.interrupts_at()?;
-        // A termination notice stays active while it is reported, because the cloud may act late.
-        let end = if self.is_reboot { self.window_end.unwrap_or(at) } else { self.last_seen };
+        let end = self.window_end.filter(|_| self.is_reboot).unwrap_or(at);
         Some(at.max(end).plus_ms(NOTICE_GRACE_MS))
     }
 
     pub(crate) fn is_expired(&self, now: LogTime) -> bool {
-        self.expires_at().is_some_and(|at| at <= now)
+        // A termination notice stays active while it is reported, because the cloud may act late.
+        let is_reported = !self.is_reboot && now < self.last_seen.plus_ms(NOTICE_GRACE_MS);
+        !is_reported && self.over_at().is_some_and(|at| at <= now)
     }
 
     /// Returns whether an operator's override is active. An early override of a cloud interruption

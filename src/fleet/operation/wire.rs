@@ -291,7 +291,8 @@ impl FleetState {
                 let text = "waiting for the cloud's announced interruption to end".to_owned();
                 let holds = |one: &&Condition| one.holds(self.settings(), self.log_time());
                 let notices = node.conditions().iter().filter(holds);
-                return (text, notices.filter_map(Condition::expires_at).max());
+                let over_at = notices.filter_map(Condition::over_at).max();
+                return (text, over_at.filter(|at| self.log_time() < *at));
             }
             (Step::Verify, _) if self.driver_result(node, operation, self.log_time()).is_none() => {
                 "waiting for the agent to report the GPU driver's version"
