@@ -339,8 +339,12 @@ async fn terminate_and_check(
         Some(TerminationStatus::Missing) => return Ok(TerminationStatus::Missing),
         Some(_) => {}
     }
-    let Ok(permit) = schedulers.permit(&leader, &instance, Step::Terminate) else {
-        return Ok(before.unwrap_or(TerminationStatus::Present).without_request(receipt));
+    let permit = match schedulers.permit(&leader, &instance, Step::Terminate) {
+        Ok(permit) => permit,
+        Err(reason) => {
+            tracing::info!(instance = %instance.id, reason, "the termination was not requested");
+            return Ok(before.unwrap_or(TerminationStatus::Present).without_request(receipt));
+        }
     };
     leader.crash_point("terminate", "before");
     let answer = permitted.terminate(permit, provider_ref, leader.session()).await;
