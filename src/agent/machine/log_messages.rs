@@ -75,12 +75,14 @@ fn read_mlx5(scan: &mut Scan<'_>, sys: &Path, message: Message<'_>) {
     };
     let part = (address, address);
     // Virtual functions are ignored, because they belong to a job and fail when it is torn down.
-    let mut is_virtual =
-        || scan.files.exists(&sys.join("bus/pci/devices").join(address).join("physfn")) == Ok(true);
-    if message.has(&FAULTS) && !is_virtual() {
-        scan.keep("card-fault", part, message.quoted(), UNTIL_REBOOT);
-    } else if message.has(&ERRORS) && !is_virtual() {
-        scan.keep(ERROR, part, message.quoted(), UNTIL_REBOOT);
+    // A device that may be one gets only a warning.
+    if message.has(&FAULTS) || message.has(&ERRORS) {
+        let kind = if message.has(&FAULTS) { "card-fault" } else { ERROR };
+        match scan.files.exists(&sys.join("bus/pci/devices").join(address).join("physfn")) {
+            Ok(true) => {}
+            Ok(false) => scan.keep(kind, part, message.quoted(), UNTIL_REBOOT),
+            Err(_) => scan.keep("card-warning", part, message.quoted(), DAY_MS),
+        }
     } else if message.has(&["High Temperature", "insufficient power on the PCIe slot"]) {
         scan.keep("card-warning", part, message.quoted(), DAY_MS);
     } else if message.has(&["health recovery succeeded"]) {

@@ -40,7 +40,7 @@ fn follow_port(scan: &mut Scan<'_>, sys: &Path, card: &Card, number: &str) {
         && card.is_roce(scan.files, number)
         && card.interfaces.len() < card.ports.len()
         && (before.interface.is_some()
-            || scan.files.exists(&card.path.join("device/net")) == Ok(true));
+            || scan.files.exists(&card.path.join("device/net")) != Ok(false));
     if is_away {
         return note_away(scan, &id);
     }
