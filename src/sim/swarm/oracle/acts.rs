@@ -9,7 +9,7 @@ use super::{
 };
 use crate::swarm::{
     scenario::{Defect, NoticeKind, PlannedWork, Remedy, RolloutOrder},
-    setup::PoolSetup,
+    setup::{PoolSetup, pool_name},
     time::{HOUR, MINUTE},
     world::{Act, Disruption, Machine, Notice, World},
 };
@@ -100,6 +100,7 @@ impl Oracle {
             has_level_2: fleet.has_operations(),
             is_needed_soon: (staying + 1..=others).contains(&wanted),
             is_surplus: others >= wanted
+                || is_in_abandoned_zone(machine, fleet)
                 || self.surplus_at.get(&machine.pool).is_some_and(|at| world.now < at + LAG),
         };
         let (invariant, problem) =
@@ -117,6 +118,13 @@ impl Oracle {
         };
         Some((invariant, format!("Navarch {verb} {} {problem}", machine.id)))
     }
+}
+
+/// "If the zone of a `single_zone` pool is full, the pool releases the group and tries each other
+/// zone once" (docs/autoscaling.md). Its target is then for the next zone.
+fn is_in_abandoned_zone(machine: &Machine, fleet: &FleetState) -> bool {
+    let group = fleet.pool(&pool_name(machine.pool)).and_then(|pool| pool.active_group());
+    group.is_some_and(|group| group.full_zones.iter().any(|one| *one.zone == *machine.zone))
 }
 
 /// Counts a pool's machines that Navarch has to replace within the hour, because of a cloud's

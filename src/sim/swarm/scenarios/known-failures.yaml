@@ -334,28 +334,6 @@ events: [
   {at: 6947, target: 0, command: {kind: raise-level}},
   ]
 ---
-# pages-are-needed: the fleet's breaker stays open and pages when only one silent node is left
-seed: 665
-level: 4
-duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, shared_nodes: true, resets_one_gpu: true, job_gap: 3600, pools: [{min_nodes: 1, nodes: 13, max_nodes: 14, spares: 0, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: karpenter, selects: true}}], site: {boot_minutes: 5, zones: [0, 6, 7], falls_back: false}, rack_size: 4}
-events: [
-  {at: 4154, target: 7, fault: {kind: scheduler-outage, lasts: 900}},
-  {at: 4875, target: 0, fault: {kind: owner-scales, by: -20, announces: false}},
-  {at: 4885, target: 0, fault: {kind: dead-machine, fixed_by: replace}},
-  ]
----
-# outages-page: the delay of a rack's page starts again when the breaker of a wider domain opens
-seed: 884
-level: 4
-duration: 14400
-setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 50, waiting_agents: true, strict_resets: true, job_gap: 3600, pools: [{min_nodes: 10, nodes: 10, max_nodes: 12, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
-events: [
-  {at: 2896, target: 35, fault: {kind: endless-job}},
-  {at: 2916, target: 35, fault: {kind: dark-rack, lasts: 2400}},
-  {at: 3251, target: 3, fault: {kind: failing-check, lasts: 300, fixed_by: repair-host}},
-  ]
----
 # jobs-survive: after a restore, a drain starts again with a `drain_deadline` that was lowered during it
 seed: 180812458
 level: 1

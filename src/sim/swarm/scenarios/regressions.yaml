@@ -3140,3 +3140,32 @@ events: [
   {at: 6027, target: 8, fault: {kind: notice, notice: reboot, lead: 6000, withdrawn_after: null}},
   {at: 6365, target: 5, command: {kind: set-mode, mode: cordon}},
   ]
+---
+seed: 665
+level: 4
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, shared_nodes: true, resets_one_gpu: true, job_gap: 3600, pools: [{min_nodes: 1, nodes: 13, max_nodes: 14, spares: 0, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: karpenter, selects: true}}], site: {boot_minutes: 5, zones: [0, 6, 7], falls_back: false}, rack_size: 4}
+events: [
+  {at: 4154, target: 7, fault: {kind: scheduler-outage, lasts: 900}},
+  {at: 4875, target: 0, fault: {kind: owner-scales, by: -20, announces: false}},
+  {at: 4885, target: 0, fault: {kind: dead-machine, fixed_by: replace}},
+  ]
+---
+seed: 884
+level: 4
+duration: 14400
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 50, waiting_agents: true, strict_resets: true, job_gap: 3600, pools: [{min_nodes: 10, nodes: 10, max_nodes: 12, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
+events: [
+  {at: 2896, target: 35, fault: {kind: endless-job}},
+  {at: 2916, target: 35, fault: {kind: dark-rack, lasts: 2400}},
+  {at: 3251, target: 3, fault: {kind: failing-check, lasts: 300, fixed_by: repair-host}},
+  ]
+---
+seed: 1730
+level: 4
+duration: 57600
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 100, waiting_agents: true, strict_resets: true, job_gap: 60, pools: [{min_nodes: 0, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 5400}, {min_nodes: 0, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [reboot, repair-host], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [1, 0], falls_back: false, single_zone: true}, rack_size: 5}
+events: [
+  {at: 5018, target: 20, fault: {kind: termination-refusals, lasts: 1800}},
+  {at: 6325, target: 1, fault: {kind: gang, nodes: 2, lasts: 57600, returns_every: null}},
+  ]
