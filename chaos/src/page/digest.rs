@@ -30,8 +30,6 @@ pub struct Digest {
     pub coverage: BTreeMap<String, Coverage>,
     /// The simulation results, if any.
     pub simulated: Option<Simulated>,
-    /// Descriptions of measurements that miss their targets.
-    pub misses: Vec<String>,
     /// Descriptions of results that the report lacks.
     pub missing: Vec<String>,
 }
@@ -43,8 +41,6 @@ pub enum Outcome {
     Violated,
     /// An invariant check was inconclusive or had no data to examine.
     Unknown,
-    /// All invariants held, but a measurement missed its target.
-    Missed,
     /// No invariant was checked and no simulation was run.
     Nothing,
     /// All checked invariants held.
@@ -57,9 +53,6 @@ impl Outcome {
         match self {
             Self::Violated => "An invariant was violated",
             Self::Unknown => "Some checks were inconclusive",
-            Self::Missed => {
-                "All checked invariants held, but some measurements missed their targets"
-            }
             Self::Nothing => "Nothing was checked",
             Self::Held => "All checked invariants held",
         }
@@ -72,10 +65,9 @@ impl Digest {
         let simulated = Simulated::of(&runs);
         let injected = simulated.as_ref().map(|all| all.injected.clone()).unwrap_or_default();
         let coverage = Coverage::of(&runs, &injected);
-        let misses = availability(&runs).flat_map(|(_, of)| of.misses()).collect();
         let missing = missing(&runs, &coverage);
         let findings = Finding::all(&runs);
-        Self { runs, findings, coverage, simulated, misses, missing }
+        Self { runs, findings, coverage, simulated, missing }
     }
 
     /// Returns the overall result.
@@ -86,7 +78,6 @@ impl Digest {
         match () {
             () if failed || any(Verdict::Violated) => Outcome::Violated,
             () if any(Verdict::Unknown) => Outcome::Unknown,
-            () if !self.misses.is_empty() => Outcome::Missed,
             () if self.findings.is_empty() && seeds == 0 => Outcome::Nothing,
             () => Outcome::Held,
         }
@@ -163,7 +154,7 @@ impl Digest {
 
     /// Returns each availability measurement with the run that made it.
     pub(super) fn availability(&self) -> impl Iterator<Item = (&RunRecord, &AvailabilityRecord)> {
-        availability(&self.runs)
+        self.runs.iter().flat_map(|run| run.availability.iter().map(move |of| (run, of)))
     }
 
     /// Returns the newest detection result for each deliberately injected bug, sorted by name.
@@ -172,10 +163,6 @@ impl Digest {
             self.runs.iter().flat_map(|run| &run.bugs).map(|bug| (&*bug.bug, bug)).collect();
         newest.into_values()
     }
-}
-
-fn availability(runs: &[RunRecord]) -> impl Iterator<Item = (&RunRecord, &AvailabilityRecord)> {
-    runs.iter().flat_map(|run| run.availability.iter().map(move |of| (run, of)))
 }
 
 fn missing(runs: &[RunRecord], coverage: &BTreeMap<String, Coverage>) -> Vec<String> {

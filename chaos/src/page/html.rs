@@ -55,7 +55,6 @@ fn mark(outcome: Outcome) -> &'static str {
     match outcome {
         Outcome::Violated => "✘",
         Outcome::Unknown | Outcome::Nothing => "?",
-        Outcome::Missed => "!",
         Outcome::Held => "✔",
     }
 }
@@ -64,7 +63,6 @@ fn class(outcome: Outcome) -> &'static str {
     match outcome {
         Outcome::Violated => "violated",
         Outcome::Unknown | Outcome::Nothing => "unknown",
-        Outcome::Missed => "missed",
         Outcome::Held => "held",
     }
 }
@@ -79,15 +77,9 @@ fn totals(digest: &Digest) -> Markup {
     }
 }
 
-/// Renders the notices about missed targets and missing results.
+/// Renders the notice about missing results.
 fn absent(digest: &Digest) -> Markup {
     template! {
-        @if !digest.misses.is_empty() {
-            section.notice.missed aria-labelledby="misses" {
-                h2 id="misses" { "Missed targets" }
-                ul { @for miss in &digest.misses { li { (miss) } } }
-            }
-        }
         @if !digest.missing.is_empty() {
             section.notice.unknown aria-labelledby="missing" {
                 h2 id="missing" { "Missing results" }

@@ -27,10 +27,6 @@ pub fn markdown(digest: &Digest) -> String {
         cell(&format!("{} to {}: {builds}", moment(first), moment(last))),
         listed(digest.totals().iter().map(|(name, value)| format!("{name}: {value}"))),
     ];
-    if !digest.misses.is_empty() {
-        parts.push("## Missed targets".to_owned());
-        parts.push(listed(digest.misses.iter().cloned()));
-    }
     if !digest.missing.is_empty() {
         parts.push("## Missing results".to_owned());
         parts.push(listed(digest.missing.iter().cloned()));
@@ -71,13 +67,8 @@ fn availability(digest: &Digest) -> [String; 2] {
     let half = |spread: Option<Spread>| spread.map_or_else(dash, |spread| millis(spread.p50_ms));
     let rows = digest.availability().map(|(_, record)| {
         let AvailabilityRecord { fault, load, system, first_write: wait, .. } = record;
-        let claimed = record.target().map_or_else(dash, |target| {
-            let met = if record.misses().is_empty() { "met" } else { "**missed**" };
-            format!("{}: {met}", target.words())
-        });
         let mut row = vec![cell(fault), cell(load), cell(system), number(wait.count as u64)];
         row.extend([wait.p50_ms, wait.p99_ms, wait.max_ms].map(millis));
-        row.push(claimed);
         row.extend([record.detect, record.elect, record.first_act].map(half));
         row.push(recovery(record).map_or_else(dash, |(back, seen)| {
             seen.map_or_else(|| back.clone(), |seen| format!("{back}, {seen}"))
@@ -93,7 +84,6 @@ fn availability(digest: &Digest) -> [String; 2] {
         "p50",
         "p99",
         "longest",
-        "target",
         "detect",
         "elect",
         "first action",

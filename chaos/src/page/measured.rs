@@ -32,11 +32,10 @@ pub(super) fn availability(digest: &Digest) -> Markup {
 fn table(digest: &Digest) -> Markup {
     html! {
         div.scroll { table {
-            caption { "Downtime after each fault, with its target and, where measured, etcd under the \
-                 same fault" }
+            caption { "Downtime after each fault, and that of etcd where it was measured" }
             thead { tr {
                 th { "Fault" } th { "System" } th.number { "Samples" } th.number { "p50" }
-                th.number { "p99" } th.number { "Longest" } th { "Target" } th.number { "Detect" } th.number { "Elect" } th.number { "First action" }
+                th.number { "p99" } th.number { "Longest" } th.number { "Detect" } th.number { "Elect" } th.number { "First action" }
                 th.number { "Throughput recovery" } th.number { "Calls" }
             } }
             tbody { @for (_, record) in digest.availability() { (row(record)) } }
@@ -53,7 +52,6 @@ fn row(record: &AvailabilityRecord) -> Markup {
             td { (system) }
             td.number { (number(wait.count as u64)) }
             @for ms in [wait.p50_ms, wait.p99_ms, wait.max_ms] { td.number { (millis(ms)) } }
-            td { (claimed(record)) }
             @for spread in [record.detect, record.elect, record.first_act] {
                 td.number { (or_dash(half(spread))) }
             }
@@ -84,22 +82,6 @@ pub(super) fn recovery(record: &AvailabilityRecord) -> Option<(String, Option<St
     let (spread, all) = (record.recovery?, record.first_write.count);
     let seen = (spread.count < all).then(|| format!("seen {} of {all} times", spread.count));
     Some((millis(spread.p50_ms), seen))
-}
-
-fn claimed(record: &AvailabilityRecord) -> Markup {
-    html! {
-        @match record.target() {
-            None => span.zero { "–" },
-            Some(target) => {
-                @if record.misses().is_empty() {
-                    span.verdict.held { span aria-hidden="true" { "✔" } " met" }
-                } @else {
-                    span.verdict.missed { span aria-hidden="true" { "!" } " missed" }
-                }
-                br; small { (target.words()) }
-            }
-        }
-    }
 }
 
 /// Renders the section on recovery times of wiped replicas, if any were measured.

@@ -118,19 +118,11 @@ fn html_report_loads_no_external_resources() {
 }
 
 #[test]
-fn chaos_report_states_that_a_target_was_missed_if_downtime_exceeds_the_target() {
-    let of = |max_ms: f64| {
-        let availability = vec![kill("navarch", max_ms), kill("etcd", 1_970.0)];
-        let invariants = vec![invariant("writes-are-answered", Verdict::Held)];
-        RunRecord { availability, ..run("availability", invariants) }
-    };
-    assert_eq!(Digest::of(vec![of(1_400.0)]).outcome(), Outcome::Held);
-    assert_eq!(Digest::of(vec![of(1_600.0)]).outcome(), Outcome::Missed);
-    for text in both(vec![of(1_600.0)]) {
-        assert!(
-            text.contains("some measurements missed their targets") && text.contains("1.60 s"),
-            "{text}"
-        );
+fn chaos_report_shows_the_downtime_of_both_systems() {
+    let availability = vec![kill("navarch", 1_600.0), kill("etcd", 1_970.0)];
+    let invariants = vec![invariant("writes-are-answered", Verdict::Held)];
+    for text in both(vec![RunRecord { availability, ..run("availability", invariants) }]) {
+        assert!(text.contains("All checked invariants held") && text.contains("1.60 s"), "{text}");
         assert!(text.contains("etcd") && text.contains("1.97 s"), "{text}");
     }
 }

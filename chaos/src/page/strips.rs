@@ -10,8 +10,8 @@ use crate::record::AvailabilityRecord;
 const PLOT: (f64, f64) = (265.0, 860.0);
 const ROW: f64 = 26.0;
 
-/// Renders a chart of client downtime per fault for Navarch and etcd, showing the median, the
-/// maximum and the target.
+/// Renders a chart of client downtime per fault for Navarch and etcd, showing the median and the
+/// maximum.
 pub(super) fn strips(digest: &Digest) -> Markup {
     let all: Vec<_> = digest.availability().map(|(_, record)| record).collect();
     let most = all.iter().map(|record| record.first_write.max_ms).fold(100.0, f64::max);
@@ -31,8 +31,7 @@ pub(super) fn strips(digest: &Digest) -> Markup {
             }
         }
         p.hint {
-            "Circle: Navarch median. Diamond: etcd median. Bar: median to maximum. Vertical \
-             line: target maximum. The scale is logarithmic."
+            "Circle: Navarch median. Diamond: etcd median. Bar: median to maximum. The scale is logarithmic."
         }
     }
 }
@@ -55,14 +54,6 @@ fn strip(record: &AvailabilityRecord, waits: &Axis, middle: f64) -> Markup {
             rect.dot.(class) x=(coordinate(half - 5.0)) y=(coordinate(middle - 5.0)) width="10" height="10"
                 transform=(format!("rotate(45 {half:.1} {middle:.1})")) {}
         }
-        // The label goes to the right of the target line so that they do not overlap.
-        @let end = record.target().map_or(longest, |target| longest.max(waits.at(target.max_ms)));
-        text.tick x=(coordinate(end + 10.0)) y=(coordinate(middle + 4.0)) { (millis(first_write.p50_ms)) " to " (millis(first_write.max_ms)) }
-        @if let Some(target) = record.target() {
-            @let most = waits.at(target.max_ms);
-            line.target x1=(coordinate(most)) x2=(coordinate(most)) y1=(coordinate(middle - 10.0)) y2=(coordinate(middle + 10.0)) {
-                title { "target: " (target.words()) }
-            }
-        }
+        text.tick x=(coordinate(longest + 10.0)) y=(coordinate(middle + 4.0)) { (millis(first_write.p50_ms)) " to " (millis(first_write.max_ms)) }
     }
 }
