@@ -85,7 +85,9 @@ impl Oracle {
             // Below level 3, a deadline is a fixed time, which later levels keep. A snapshot from
             // such a level brings that time back.
             let is_old = fleet.level() < 3 || world.now <= world.old_snapshot_until;
-            for (reason, limit) in running_terms(machine, has_fault, is_old, world, fleet) {
+            for (reason, limit) in
+                running_terms(machine, has_fault, was_marked, is_old, world, fleet)
+            {
                 let new = Countdown { counted: 0, limit, was_running: false };
                 history.countdowns.entry(reason).or_insert(new).was_running = true;
             }
@@ -194,6 +196,7 @@ impl Oracle {
 fn running_terms(
     machine: &Machine,
     has_fault: bool,
+    was_marked: bool,
     is_old: bool,
     world: &World,
     fleet: &FleetState,
@@ -219,7 +222,10 @@ fn running_terms(
     }
     // "A clock starts with the drain" (docs/jobs.md).
     let Some(operation) = node.operation().filter(|one| one.drain.is_some()) else { return terms };
-    terms.extend((has_fault && may_repair).then_some((Reason::Fault, limit)));
+    // A request from below level 2 keeps the clock of its mark, and under a breaker "manual repairs
+    // and interruptions continue" (docs/safeguards.md).
+    let is_manual = was_marked && operation.cause == Cause::Operator && may_run;
+    terms.extend((is_manual || (has_fault && may_repair)).then_some((Reason::Fault, limit)));
     let own = match operation.cause {
         Cause::Operator => Some(limit).filter(|_| machine.request.is_some() && may_run),
         Cause::Planned => {

@@ -305,7 +305,13 @@ fn ignores_queue(world: &World, fleet: &FleetState, pool: usize) -> Option<Findi
     // A job that keeps waiting beside nodes that its scheduler shows as idle "no longer counts"
     // (docs/autoscaling.md).
     let busy = world.members(pool).filter(|one| one.listed_job(world.now).is_some()).count();
+    // With a misspelled preflight check no new machine can run a job, so the backoff for "machines
+    // that are never used" is right.
+    let waste = fleet.pool(&pool_name(pool)).and_then(|one| one.backoffs.waste);
+    let is_futile = world.setup.pools[pool].preflight == Some(Preflight::Misspelled)
+        && waste.is_some_and(|one| world.now < one.until_ms);
     let is_ignored = follows_queue(world, fleet, pool)
+        && !is_futile
         && world.pools[pool].queue > 0
         && target(fleet, pool) <= busy
         && target(fleet, pool) < world.setup.pools[pool].max_nodes as usize;

@@ -3169,3 +3169,28 @@ events: [
   {at: 5018, target: 20, fault: {kind: termination-refusals, lasts: 1800}},
   {at: 6325, target: 1, fault: {kind: gang, nodes: 2, lasts: 57600, returns_every: null}},
   ]
+---
+seed: 238322353
+level: 1
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 100, strict_resets: true, job_gap: 3600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 3, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 638, target: 24, fault: {kind: xid, code: 79, fixed_by: reboot}},
+  {at: 998, target: 24, command: {kind: terminate, deadline: 300}},
+  {at: 1515, target: 22, command: {kind: repair, action: repair-host}},
+  {at: 3332, target: 0, fault: {kind: partition, lasts: 120}},
+  {at: 3336, target: 1, fault: {kind: partition, lasts: 120}},
+  {at: 3340, target: 2, fault: {kind: partition, lasts: 120}},
+  {at: 3567, target: 0, command: {kind: raise-level}},
+  {at: 3567, target: 0, command: {kind: raise-level}},
+  {at: 3567, target: 0, command: {kind: raise-level}},
+  ]
+---
+seed: 238322494
+level: 4
+duration: 57600
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, ignores_gpu_processes: true, shared_nodes: true, job_gap: 3600, pools: [{min_nodes: 0, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: misspelled, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}, {min_nodes: 0, nodes: 3, max_nodes: 5, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [2, 12], falls_back: false, single_zone: true}}
+events: [
+  {at: 5353, target: 0, fault: {kind: jobs, count: 3}},
+  {at: 5400, target: 0, fault: {kind: gang, nodes: 4, lasts: 57600, returns_every: 660}},
+  ]
