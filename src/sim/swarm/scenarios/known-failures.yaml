@@ -348,3 +348,15 @@ events: [
   {at: 1951, target: 0, command: {kind: set-drain-deadline, deadline: 300}},
   {at: 2273, target: 5, command: {kind: restore, age: 780}},
   ]
+---
+# pages-are-needed: a breaker pages for nodes that have returned, while their scheduler is down and cannot confirm that
+seed: 167920604
+level: 4
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, ignores_gpu_processes: true, job_gap: 600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 5, spares: 0, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 3, max_nodes: 4, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], rack_size: 8}
+events: [
+  {at: 0, target: 0, fault: {kind: jobs, count: 10}},
+  {at: 960, target: 0, command: {kind: open-breaker, lasts: 2700}},
+  {at: 1260, target: 6, fault: {kind: dark-rack, lasts: 2400}},
+  {at: 3659, target: 11, fault: {kind: scheduler-outage, lasts: 960}},
+  ]
