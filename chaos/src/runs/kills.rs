@@ -118,14 +118,13 @@ pub async fn kills(
     let workload = Workload::start(host, &group, load)?;
     let history = workload.history();
     let (clients, record) = (RegisterClients::of(&group)?, history.recorder());
-    let registers = Registers::start(
-        host,
-        &clients,
-        &fleet,
-        record,
-        workload.stopwatch(),
-        RegistersOptions::default(),
-    );
+    let mut of_registers = RegistersOptions::default();
+    if options.registers == 0 {
+        // The fleet's configuration is a register too, and its clients would be further writers.
+        of_registers.clients = 0;
+    }
+    let registers =
+        Registers::start(host, &clients, &fleet, record, workload.stopwatch(), of_registers);
     let registers = registers.await?;
     let mut gaps = Vec::new();
     let kill_result = kill_repeatedly(host, &mut group, &history, &options, &mut gaps).await;
