@@ -73,7 +73,7 @@ pub struct KillsOptions {
     #[arg(long, default_value = "500ms", value_parser = parse_duration)]
     pub down: Duration,
     /// Number of pools for the linearizability check; three concurrent clients read and write each
-    /// pool's target size
+    /// pool's target size. With 0, there is no such check, and only --clients write
     #[arg(long, default_value_t = 4)]
     pub registers: u32,
     /// File to write the history of client calls to, one JSON object per line

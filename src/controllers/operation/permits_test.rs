@@ -75,6 +75,25 @@ async fn job_that_starts_after_a_command_for_a_free_node_is_shown_and_gets_its_t
     assert_eq!(permit(&fleet), CommandPermit::EndsWork);
 }
 
+#[rstest]
+#[case::from_the_command(4, 0)]
+#[case::from_the_deadline_as_released(3, HOUR / 60)]
+#[tokio::test(flavor = "current_thread")]
+async fn time_limit_of_a_repair_on_a_free_node_starts(#[case] level: u32, #[case] later: u64) {
+    let minutes = |fleet: &Fixture| {
+        let command = fleet.command(NODE).unwrap();
+        (command.deadline.as_ms() - command.issued_at.as_ms()).div_ceil(60_000)
+    };
+    let mut fleet = with_witness(level, |_| {}).await;
+    fail(&mut fleet, false).await;
+    assert_eq!(minutes(&fleet), 15 + later);
+    fleet.answer(NODE, "reset-gpu", "exit status: 1").await;
+    fleet.run(1).await;
+    fleet.report_processes(NODE, false).await;
+    assert_eq!(fleet.progress(NODE), "fault reboot running");
+    assert_eq!(minutes(&fleet), 30 + later);
+}
+
 #[tokio::test(flavor = "current_thread")]
 async fn agent_that_reports_no_processes_waits_until_the_leader_ends_the_wait() {
     let mut fleet = Fixture::new().await;

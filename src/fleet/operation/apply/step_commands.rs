@@ -122,9 +122,11 @@ fn details(state: &FleetState, node: &Node, step: Step, witness: Witness, now: L
         || member.is_some_and(|member| member.is_retry);
     let awaits_idle_gpus =
         step == Step::AwaitIdle || (step == Step::Run && !state.has_workload_system(node));
-    // Without a workload scheduler or webhook, the agent waits for idle GPUs, which extends the
-    // command's timeout. Rollouts need no extension, because they wait in a separate step.
+    // An agent that reports GPU processes returns a command that would have to wait for them. Any
+    // other agent waits, which extends the command's timeout. Rollouts wait in a separate step.
+    let returns_command = state.supports(Feature::Effects) && node.reports_gpu_processes();
     let (idle_ms, extra_ms) = match (rollout, step) {
+        (None, _) if returns_command => (left_ms.unwrap_or(0), 0),
         (None, _) => (left_ms.unwrap_or(0), left_ms.unwrap_or(0)),
         _ if is_drained && !awaits_idle_gpus && !is_watched => (0, 0),
         (Some(_), _) => (left_ms.unwrap_or(NO_DEADLINE_MS), 0),
