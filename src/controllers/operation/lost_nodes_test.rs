@@ -1,6 +1,6 @@
 //! Tests of when and in which order the machines of lost nodes are replaced.
 
-use navarch_fleet::InstanceState;
+use navarch_fleet::{InstanceState, OperationState};
 use navarch_proto::{
     api::NodeStatus,
     fleet::{
@@ -45,6 +45,28 @@ async fn lost_machine_is_removed_without_a_replacement_if_its_pool_is_above_its_
     for node in [NODE, "m-i2", "m-i4", "m-i5"] {
         assert_eq!(fleet.status(node), NodeStatus::Active);
     }
+}
+
+#[rstest::rstest]
+#[case::fails(4, OperationState::Failed)]
+#[case::is_canceled_as_released(3, OperationState::Canceled)]
+#[tokio::test(flavor = "current_thread")]
+async fn repair_of_a_node_that_is_lost_before_its_verification(
+    #[case] level: u32,
+    #[case] end: OperationState,
+) {
+    let mut fleet = Fixture::at_level(level, |pool| {
+        (pool.auto_replace, pool.repair) = (false, vec!["reset-gpu".to_owned()]);
+    })
+    .await;
+    fleet.event(NODE, xid(119, "reset-gpu", "GPU-0")).await;
+    fleet.finish_drain(NODE).await;
+    fleet.answer(NODE, "reset-gpu", "").await;
+    fleet.lose(NODE).await;
+    fleet.run(60).await;
+    let state = fleet.world.fleet();
+    let last = state.finished_operations().next_back().unwrap();
+    assert_eq!((last.state, last.message.contains("has recovered")), (end, level < 4));
 }
 
 #[tokio::test(flavor = "current_thread")]

@@ -75,6 +75,19 @@ async fn job_that_starts_after_a_command_for_a_free_node_is_shown_and_gets_its_t
     assert_eq!(permit(&fleet), CommandPermit::EndsWork);
 }
 
+#[tokio::test(flavor = "current_thread")]
+async fn job_that_a_pending_repair_will_end_is_shown_with_its_own_deadline() {
+    let mut fleet = with_witness(4, |_| {}).await;
+    fail(&mut fleet, true).await;
+    let deadline = fleet.info(NODE).deadline.unwrap();
+    fleet.run(HOUR).await;
+    fleet.report_processes(NODE, true).await;
+    assert_eq!(permit(&fleet), CommandPermit::EndsWork);
+    let info = fleet.info(NODE);
+    let message = "waiting for the agent to reset the GPUs, which ends the GPU processes";
+    assert_eq!((&*info.message, info.deadline), (message, Some(deadline)));
+}
+
 #[rstest]
 #[case::from_the_command(4, 0)]
 #[case::from_the_deadline_as_released(3, HOUR / 60)]

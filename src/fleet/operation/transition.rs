@@ -390,6 +390,7 @@ impl FleetState {
         let outcome = format!("{} {}: {}", last.step, last.result, last.message);
         let persists = match operation.cause {
             Cause::Unreachable => node.is_lost(),
+            Cause::Fault if node.is_lost() && self.supports(Feature::LeaderPlans) => true,
             Cause::Fault => node.conditions().iter().any(|one| one.holds(&self.settings, now)),
             _ => true,
         };

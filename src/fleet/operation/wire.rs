@@ -230,7 +230,9 @@ impl FleetState {
         }
         let work = node.scheduler.as_ref().map_or("", |status| &status.waits_for);
         let may_wait = !node.is_lost() && !self.is_past_deadline(node, self.log_time());
-        if may_wait && !work.is_empty() && node.administrative.unfinished_drain().is_some() {
+        let has_work =
+            !node.is_lost() && !work.is_empty() && node.administrative.unfinished_drain().is_some();
+        if may_wait && has_work {
             let (text, of_jobs) = self.drain_activity(node, operation, work);
             return (text, of_jobs.or(expires));
         }
@@ -240,6 +242,11 @@ impl FleetState {
             Step::ResetGpu => "the agent to reset the GPUs",
             _ => "the agent to finish the rollout's program",
         };
+        // The work ends as soon as the agent begins, so its deadline is shown, not the command's.
+        if has_work && step != Step::Run {
+            let of_jobs = self.operation_deadline(node, operation, self.log_time());
+            return (format!("waiting for {action}, which ends {work}"), of_jobs.or(expires));
+        }
         // An agent that reports no processes waits for them itself.
         if may_wait && step != Step::Run && !node.reports_gpu_processes() {
             // Level 2 shows the step's timeout, as release 0.3.0 does.
