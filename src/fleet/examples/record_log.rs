@@ -22,7 +22,7 @@ mod generator;
 #[allow(dead_code, reason = "tests need more of it")]
 mod harness;
 
-use std::{collections::BTreeMap, env, fs, path::PathBuf};
+use std::{collections::BTreeMap, env, fs, mem, path::PathBuf};
 
 use navarch_fleet::{
     ACTIVE_CHECKS_LABEL, Applied, EVIDENCE_LABEL, EventKind, HIGHEST_LEVEL, INSTANCE_LABEL,
@@ -35,13 +35,15 @@ use navarch_proto::{
         SweepTrigger,
     },
     fleet::{
-        ActivateSpare, AdvanceSweep, AnnotateIncident, ApplyFleetSpec, Envelope, ExternalPool,
-        FailInstance, FailureKind, FleetSpec, ForgiveGpu, NodeSelection, Observation, PoolProvider,
+        AcknowledgeProblem, ActivateSpare, AdvanceOperation, AdvanceSweep, AnnotateIncident,
+        ApplyFleetSpec, CreateOperation, EndAcknowledgments, Envelope, ExternalPool, FailInstance,
+        FailureKind, FinishDrain, FleetSpec, ForgiveGpu, NodeSelection, Observation, PoolProvider,
         PoolSpec, RecordBoot, RecordJobResults, RecordLocations, RecordMembers, RecordTermination,
         RecordVerdict, RefreshNodes, RemovePool, RemoveProvider, RequestInstance, ReserveSpare,
         RetryOperation, ScalePool, SelectionGaps, SetLevel, StandDown, StartSweep,
-        TerminateInstance, outcome::Result as OutcomeResult, proposal::Kind, record_job_results,
-        record_locations, refresh_nodes,
+        TerminateInstance, WithdrawTermination, Witness, acknowledge_problem::Part,
+        advance_operation::Change, end_acknowledgments::Ended, outcome::Result as OutcomeResult,
+        proposal::Kind, record_job_results, record_locations, refresh_nodes,
     },
 };
 use proptest::{
@@ -82,11 +84,12 @@ fn main() {
             match state.level() {
                 1 => level_two(state.spec().unwrap()).into_iter().for_each(|kind| log.accept(kind)),
                 2 => log.enter_level_three(),
+                3 => log.enter_level_four(),
                 level => assert_eq!(level, HIGHEST_LEVEL, "add the proposals of the next level"),
             }
         }
-        if let Some(retry) = log.first_retry() {
-            log.accept(retry);
+        if let Some(kind) = log.plan().or_else(|| log.first_retry()) {
+            log.accept(kind);
             continue;
         }
         let step = steps.new_tree(&mut runner).unwrap().current();
@@ -118,6 +121,8 @@ struct Log {
     hashes: String,
     /// Accepted entries by the kind of their proposal.
     accepted: BTreeMap<String, usize>,
+    /// The nodes whose operations the leader has yet to plan, from level 4 on.
+    changed: Vec<String>,
 }
 
 impl Log {
@@ -125,7 +130,8 @@ impl Log {
     fn new() -> Self {
         let accepted = kinds().map(|kind| (kind, 0)).collect();
         let (entries, hashes) = (Vec::new(), String::new());
-        let mut log = Self { fleet: Fleet::empty(), entries, hashes, accepted };
+        let mut log =
+            Self { fleet: Fleet::empty(), entries, hashes, accepted, changed: Vec::new() };
         for kind in beginning().into_iter().chain(spares()) {
             log.accept(kind);
         }
@@ -142,6 +148,12 @@ impl Log {
         (newest.saturating_sub(20)..=newest)
             .map(|operation_id| Kind::RetryOperation(RetryOperation { operation_id }))
             .find(|retry| is_accepted(&self.fleet.clone().apply(retry.clone())))
+    }
+
+    /// Returns the leader's plan for the nodes that the last entries have changed.
+    fn plan(&mut self) -> Option<Kind> {
+        let (state, changed) = (&self.fleet.state, mem::take(&mut self.changed));
+        state.due_changes(changed.iter().map(String::as_str), state.log_time()).pop()
     }
 
     /// Raises the level to 3, and appends the kinds that the generator lacks.
@@ -179,6 +191,85 @@ impl Log {
         self.accept(Kind::AnnotateIncident(AnnotateIncident { incident_id, ticket, note }));
     }
 
+    /// Raises the level to 4, and appends the kinds that the generator lacks.
+    fn enter_level_four(&mut self) {
+        self.accept(Kind::SetLevel(SetLevel { level: 4 }));
+        self.withdraw_scale_down();
+        self.acknowledge_problems();
+    }
+
+    /// Starts the termination of a surplus machine, and withdraws it.
+    fn withdraw_scale_down(&mut self) {
+        let (pool, instance, node_id) = ("shrinking", "surplus", || "m-surplus".to_owned());
+        let scale = |target| {
+            Kind::ScalePool(ScalePool { pool: pool.to_owned(), target, ..Default::default() })
+        };
+        let request = RegisterNodeRequest { gpus: Vec::new(), ..node_request(&node_id(), &[]) };
+        let cause = "scale-down".to_owned();
+        for kind in [
+            add_pool(self.fleet.state.spec().unwrap(), pool_spec(pool, 0, 1)),
+            scale(1),
+            launch_request(instance, pool),
+            launch_result(instance, &node_id()),
+            register(request, ""),
+            scale(0),
+            Kind::CreateOperation(CreateOperation {
+                node_id: node_id(),
+                cause,
+                ..Default::default()
+            }),
+        ] {
+            self.accept(kind);
+        }
+        self.start_step(&node_id());
+        self.accept(Kind::FinishDrain(FinishDrain { node_id: node_id(), ..Default::default() }));
+        self.start_step(&node_id());
+        self.accept(Kind::WithdrawTermination(WithdrawTermination {
+            instance_id: instance.to_owned(),
+            instance_revision: self.fleet.state.instance(instance).unwrap().revision.0,
+            reason: "the provider has refused".to_owned(),
+        }));
+    }
+
+    /// Plans the operation of a free node, and starts its next step.
+    fn start_step(&mut self, node_id: &str) {
+        if let Some(plan) = self.plan() {
+            self.accept(plan);
+        }
+        let node = self.fleet.state.node(node_id).unwrap();
+        let operation = node.operation().unwrap();
+        self.accept(Kind::AdvanceOperation(AdvanceOperation {
+            operation_id: operation.id.0,
+            node_id: node_id.to_owned(),
+            node_revision: node.revision.0,
+            step: operation.step().unwrap().to_string(),
+            change: Change::Start.into(),
+            witness: Witness::Idle.into(),
+            observed_ms: self.fleet.now_ms,
+            ..Default::default()
+        }));
+    }
+
+    /// Acknowledges two problems, and ends one of the acknowledgments.
+    fn acknowledge_problems(&mut self) {
+        let reason = || "RMA-2".to_owned();
+        for subject in ["rack-0", "rack-1"] {
+            let (key, subject) = (format!("node/{subject}"), subject.to_owned());
+            let part = Part { key: key.clone(), subject: subject.clone(), extent: 1 };
+            self.accept(Kind::AcknowledgeProblem(AcknowledgeProblem {
+                key,
+                subject,
+                parts: vec![part],
+                is_combined: false,
+                reason: reason(),
+                until_ms: self.fleet.now_ms + 3_600_000,
+            }));
+        }
+        let (key, revision) = ("node/rack-1".to_owned(), self.fleet.index);
+        let ended = vec![Ended { key, revision, reason: reason() }];
+        self.accept(Kind::EndAcknowledgments(EndAcknowledgments { ended }));
+    }
+
     /// Appends an entry that must be accepted.
     fn accept(&mut self, kind: Kind) {
         let mut fleet = self.fleet.clone();
@@ -196,7 +287,8 @@ impl Log {
             let hash = blake3::Hash::from_bytes(self.fleet.state.hash());
             self.hashes += &format!("{} {hash}\n", self.fleet.index);
         }
-        if is_accepted(applied) {
+        if let Some(OutcomeResult::Accepted(accepted)) = &applied.outcome.result {
+            self.changed.extend_from_slice(&accepted.changed_nodes);
             let kind = envelope.proposal.as_ref().and_then(|proposal| proposal.kind.as_ref());
             let kind = format!("{:?}", kind.unwrap());
             let name = kind.split('(').next().unwrap_or_default();
