@@ -60,6 +60,11 @@ impl Share {
         self.lost + self.silent + self.unhealthy
     }
 
+    /// Returns whether at most one node is failing, which may be a coincidence even in a small pool.
+    fn is_isolated(self) -> bool {
+        self.troubled() <= 1
+    }
+
     fn is_above(self, percent: u32) -> bool {
         self.troubled() * 100 > self.all * percent as usize
     }
@@ -232,7 +237,7 @@ impl<'a> FailureRatios<'a> {
         let (mass, calm) = if group.key == self.whole.key {
             let everywhere = !self.any_heartbeat || self.zones.values().all(is_mostly);
             let somewhere = self.zones.values().any(|zone| self.is_calm(zone.share));
-            (everywhere, (self.any_heartbeat && somewhere) || group.share.troubled() <= 1)
+            (everywhere, (self.any_heartbeat && somewhere) || group.share.is_isolated())
         } else {
             (is_mostly(group), self.is_calm(group.share))
         };
@@ -245,11 +250,9 @@ impl<'a> FailureRatios<'a> {
         }
     }
 
-    /// Returns whether the share of failing nodes is low enough for the breaker to close. A single
-    /// failing node always counts as low enough, because in a small pool one failure may be a
-    /// coincidence.
+    /// Returns whether the share of failing nodes is low enough for the breaker to close.
     fn is_calm(&self, share: Share) -> bool {
-        let troubled = share.troubled();
-        troubled <= 1 || troubled * 100 < share.all * self.settings.breaker_close_percent as usize
+        let percent = self.settings.breaker_close_percent as usize;
+        share.is_isolated() || share.troubled() * 100 < share.all * percent
     }
 }

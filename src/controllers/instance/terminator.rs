@@ -333,17 +333,16 @@ async fn terminate_and_check(
     let (fleet, now) = (leader.view().fleet, LogTime::from_ms(leader.now_ms()));
     let objection = objections::of_operation(&fleet, &instance, now)
         .or_else(|| objections::without_operation(&fleet, &schedulers, &instance, now));
-    match before {
-        _ if objection.is_none() || receipt == Receipt::Accepted => {}
-        None | Some(TerminationStatus::Present) => return Ok(TerminationStatus::NotRequested),
-        Some(TerminationStatus::Missing) => return Ok(TerminationStatus::Missing),
-        Some(_) => {}
+    let unrequested = before.unwrap_or(TerminationStatus::Present).without_request(receipt);
+    let is_under_way = receipt == Receipt::Accepted || before == Some(TerminationStatus::Begun);
+    if objection.is_some() && !is_under_way {
+        return Ok(unrequested);
     }
     let permit = match schedulers.permit(&leader, &instance, Step::Terminate) {
         Ok(permit) => permit,
         Err(reason) => {
             tracing::info!(instance = %instance.id, reason, "the termination was not requested");
-            return Ok(before.unwrap_or(TerminationStatus::Present).without_request(receipt));
+            return Ok(unrequested);
         }
     };
     leader.crash_point("terminate", "before");

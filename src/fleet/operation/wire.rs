@@ -242,15 +242,14 @@ impl FleetState {
             Step::ResetGpu => "the agent to reset the GPUs",
             _ => "the agent to finish the rollout's program",
         };
+        let of_jobs = self.operation_deadline(node, operation, self.log_time());
         // The work ends as soon as the agent begins, so its deadline is shown, not the command's.
         if has_work && step != Step::Run {
-            let of_jobs = self.operation_deadline(node, operation, self.log_time());
             return (format!("waiting for {action}, which ends {work}"), of_jobs.or(expires));
         }
         // An agent that reports no processes waits for them itself.
         if may_wait && step != Step::Run && !node.reports_gpu_processes() {
             // Level 2 shows the step's timeout, as release 0.3.0 does.
-            let of_jobs = self.operation_deadline(node, operation, self.log_time());
             let of_jobs = of_jobs.filter(|_| self.supports(Feature::Occupancy));
             let text = format!("waiting for {action}, once the GPUs are idle");
             return (text, of_jobs.into_iter().chain(expires).min());
