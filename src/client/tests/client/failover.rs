@@ -4,6 +4,7 @@
 use std::{
     io,
     net::SocketAddr,
+    pin::pin,
     sync::Arc,
     sync::atomic::{AtomicBool, AtomicUsize, Ordering},
     time::Duration,
@@ -16,7 +17,11 @@ use navarch_client::{
 };
 use navarch_host::{Clock, FakeClock, Network, ServerSocket, Stream, SystemNetwork};
 use navarch_proto::api::{GetNodeRequest, ListNodesRequest, RegisterNodeRequest};
-use tokio::net::TcpListener;
+use tokio::{
+    io::AsyncReadExt as _,
+    net::{TcpListener, TcpStream},
+    sync::mpsc,
+};
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt as _};
 
@@ -186,34 +191,49 @@ async fn client_does_not_retry_a_rejected_call_and_preserves_the_error_kind() {
     }
 }
 
+/// Reads an HTTP/2 connection up to its first request: RFC 9113, sections 3.4 and 4.1.
+async fn read_until_request(stream: &mut TcpStream) {
+    const HEADERS: u8 = 1;
+    stream.read_exact(&mut [0; 24]).await.unwrap();
+    let mut header = [0; 9];
+    while header[3] != HEADERS {
+        stream.read_exact(&mut header).await.unwrap();
+        let length = u32::from_be_bytes([0, header[0], header[1], header[2]]);
+        stream.read_exact(&mut vec![0; length as usize]).await.unwrap();
+    }
+}
+
 #[tokio::test]
 async fn unresponsive_replica_is_skipped_after_about_one_second() {
     let script = Script::new();
     let mock = MockReplica::start(&script);
     let silent = TcpListener::bind("127.0.0.1:0").await.unwrap();
-    let endpoint = silent.local_addr().unwrap().to_string();
+    let endpoints = [silent.local_addr().unwrap().to_string(), mock.address.clone()];
+    let (ignored, mut requests) = mpsc::unbounded_channel();
     tokio::spawn(async move {
-        let mut held = Vec::new();
-        while let Ok((stream, _)) = silent.accept().await {
-            held.push(stream);
+        while let Ok((mut stream, _)) = silent.accept().await {
+            read_until_request(&mut stream).await;
+            ignored.send(stream).unwrap();
         }
     });
-    let endpoints = [endpoint, mock.address.clone()];
-    let client = Client::new(&endpoints, options()).unwrap();
-    let clock = Clock::system();
-    for _ in 0..2 {
-        let started = clock.now();
-        list(&client).await.unwrap();
-        assert!(clock.now().since(started) < Duration::from_millis(1_600));
-    }
-    let started = clock.now();
+    let time = FakeClock::new(0);
+    let options = ClientOptions { clock: Clock::fake(Arc::clone(&time)), ..options() };
+    let client = Client::new(&endpoints, options).unwrap();
+    let mut held = Vec::new();
     for _ in 0..20 {
-        list(&client).await.unwrap();
+        let mut call = pin!(list(&client));
+        let answer = tokio::select! {
+            answer = &mut call => answer,
+            Some(stream) = requests.recv() => {
+                held.push(stream);
+                // The clock then stands still, so a call that waited longer would not end.
+                time.advance(Duration::from_secs(1)).await;
+                call.await
+            }
+        };
+        assert_eq!(answer.unwrap(), mock.address);
     }
-    assert!(
-        clock.now().since(started) < Duration::from_millis(800),
-        "the unresponsive replica was retried too soon"
-    );
+    assert_eq!(held.len(), 1, "the unresponsive replica is tried once, and then avoided");
 }
 
 #[tokio::test]
