@@ -139,6 +139,16 @@ impl FleetState {
         }
     }
 
+    /// Returns the number of nodes that a breaker covers and that are not terminated.
+    fn live_size(&self, key: &BreakerKey) -> usize {
+        let size = self.group_size(key).unwrap_or(0);
+        if key.scope == BreakerScope::Domain {
+            return size;
+        }
+        let gone = self.nodes.inactive().filter(|node| node.is_gone());
+        size - gone.filter(|node| node.breaker_keys().any(|own| own == *key)).count()
+    }
+
     /// Returns the API form of a breaker.
     pub fn breaker_info(&self, key: &BreakerKey, now: LogTime) -> BreakerInfo {
         let none = Breaker::default();
@@ -164,7 +174,7 @@ impl FleetState {
             override_until: forced.map(|forced| forced.until.to_timestamp()),
             override_reason: forced.map(|forced| forced.reason.to_string()).unwrap_or_default(),
             override_by: forced.map(|forced| forced.actor.to_string()).unwrap_or_default(),
-            nodes: u32::try_from(self.group_size(key).unwrap_or(0)).unwrap_or(u32::MAX),
+            nodes: u32::try_from(self.live_size(key)).unwrap_or(u32::MAX),
         }
     }
 }

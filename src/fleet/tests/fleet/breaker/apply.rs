@@ -6,7 +6,8 @@ use navarch_fleet::{
 };
 use navarch_proto::fleet::{
     BreakerCounts, BreakerForce, BreakerScope, DeclareLost, DropExpired, FailInstance, FailureKind,
-    OverrideBreaker, RecordBreaker, RejectionCode, RequestInstance, proposal::Kind,
+    OverrideBreaker, RecordBreaker, RecordTermination, RejectionCode, RequestInstance,
+    TerminateInstance, proposal::Kind,
 };
 
 use crate::{
@@ -173,6 +174,27 @@ fn circuit_breaker_override_applies_until_it_expires_or_is_reset() {
     fleet.accept(zone(BreakerForce::None, 0));
     assert!(fleet.state.stopped_by(&node, now).is_some(), "automatic again, and still open");
     assert_eq!(fleet.reject(zone(BreakerForce::None, 0)), RejectionCode::Precondition);
+}
+
+#[test]
+fn size_of_a_circuit_breaker_omits_terminated_nodes() {
+    let mut fleet = fleet_with_machine();
+    fleet.accept(register(node_request("standalone", &[]), ""));
+    let zone = fleet.state.node("m1").unwrap().zone_key();
+    let keys =
+        [BreakerKey::fleet(), BreakerKey::pool("a"), BreakerKey::zone(&zone), BreakerKey::pool("")];
+    let sizes = |fleet: &Fleet| {
+        keys.each_ref().map(|key| fleet.state.breaker_info(key, fleet.state.log_time()).nodes)
+    };
+    let [_, _, in_zone, _] = sizes(&fleet);
+    assert_eq!(sizes(&fleet), [2, 1, in_zone, 1]);
+    let instance_id = || "i1".to_owned();
+    let terminate = TerminateInstance { instance_id: instance_id(), ..Default::default() };
+    fleet.accept(Kind::TerminateInstance(terminate));
+    let record = RecordTermination { instance_id: instance_id(), ..Default::default() };
+    fleet.accept(Kind::RecordTermination(record));
+    assert!(fleet.state.node("m1").unwrap().is_gone());
+    assert_eq!(sizes(&fleet), [1, 0, in_zone - 1, 1]);
 }
 
 #[test]
