@@ -179,6 +179,29 @@ pools:
 }
 
 #[test]
+fn queue_strategy_whose_prometheus_has_no_query_for_the_depth_produces_a_warning() {
+    for (kind, query, expected) in
+        [("queue", "pending_jobs", 1), ("queue", "queue_depth", 0), ("reactive", "utilization", 0)]
+    {
+        let text = format!(
+            "\
+providers: {{f: {{type: fake}}}}
+pools:
+  p:
+    provider: f
+    instance_type: t
+    max_nodes: 1
+    autoscaling: {{type: {kind}}}
+    metrics: {{prometheus: {{url: 'http://127.0.0.1:9090', queries: {{{query}: jobs}}}}}}
+"
+        );
+        let warnings = read(&text).warnings;
+        assert_eq!(warnings.len(), expected, "{warnings:#?}");
+        assert!(warnings.iter().all(|one| one.contains("has no `queue_depth`")), "{warnings:#?}");
+    }
+}
+
+#[test]
 fn health_policy_is_read_relative_to_config_file() {
     let folder = tempfile::tempdir().expect("a folder");
     let file = folder.path().join("navarch.yaml");

@@ -36,7 +36,7 @@ pub(super) fn decide(composite: &Composite, view: &PoolView) -> Decision {
     }
     let abstained = match without_data.len() {
         0 => String::new(),
-        count => format!(", {count} without data"),
+        count => format!(", {count} without data [{missing}]"),
     };
     let reasons: Vec<&str> = votes.iter().map(|vote| vote.reason.as_str()).collect();
     let metrics = format!("{mode} of [{}]{abstained}", reasons.join("; "));
@@ -120,6 +120,14 @@ mod tests {
         }
         let none = decide(&Composite::default(), &view(Some(1), Some(1.0)));
         assert_eq!((none.target, none.cause), (4, Cause::NoData));
+    }
+
+    #[test]
+    fn reason_of_a_composite_autoscaler_names_the_metric_that_a_member_lacks() {
+        let composite =
+            Composite { mode: "max".to_owned(), autoscalers: vec![queue(1), reactive()] };
+        let reason = decide(&composite, &view(None, Some(90.0))).reason;
+        assert!(reason.contains("1 without data [no recent queue depth data"), "{reason}");
     }
 
     #[test]

@@ -1,6 +1,6 @@
 //! The sources of a pool's metrics.
 
-use navarch_proto::fleet::{PoolMetricsSpec, PrometheusSpec};
+use navarch_proto::fleet::{PoolMetricsSpec, PoolSpec, PrometheusSpec, autoscaling::Strategy};
 
 use crate::{
     key::{
@@ -62,6 +62,19 @@ fn check(section: &Section<'_>, PoolMetricsSpec { order, prometheus, .. }: &mut 
             section.problem("order", "includes `prometheus`, but there is no `prometheus` block");
         }
         (true | false, true | false) => {}
+    }
+}
+
+/// Warns that Prometheus cannot drive a `queue` strategy, which reads only the queue's depth.
+pub(super) fn warn_if_queue_has_no_query(section: &Section<'_>, pool: &PoolSpec) {
+    let strategy = pool.autoscaling.as_ref().and_then(|one| one.strategy.as_ref());
+    let prometheus = pool.metrics.as_ref().and_then(|metrics| metrics.prometheus.as_ref());
+    if matches!(strategy, Some(Strategy::Queue(_)))
+        && prometheus.is_some_and(|spec| spec.queue_depth_query.is_empty())
+    {
+        let message = "`prometheus.queries` has no `queue_depth`, which the `queue` strategy needs; \
+                       add that query, or push the value with `navarch pool report`";
+        section.warning("metrics", message);
     }
 }
 

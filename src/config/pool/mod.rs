@@ -221,6 +221,7 @@ fn read_one(section: &Section<'_>, name: &str, known: &Providers, defaults: &Def
     } else if min == 0 {
         warn_if_stuck_at_zero(section, pool.autoscaling.as_ref(), pool.metrics.as_ref());
     }
+    metrics::warn_if_queue_has_no_query(section, &pool);
     boot_files::check(section, &pool);
     bootstrap::check(section, &mut pool.bootstrap);
     pool.single_zone = launch_options::single_zone(section, &pool, &known.specs);

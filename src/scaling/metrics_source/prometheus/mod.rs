@@ -201,6 +201,13 @@ impl MetricsSource for Prometheus {
         let _ = self.clock.timeout(RESPONSE_WAIT, answers).await;
         let [utilization, pending_jobs, queue_depth] =
             queries.each_ref().map(|cached| latest_value(cached.as_ref(), fleet, now_ms));
+        // Heartbeats provide utilization, but only a query or a report provides a queue's depth.
+        let queue_depth = match queue_depth {
+            MetricValue::NotTold if needs.queue_depth => {
+                MetricValue::missing("`queries` has no `queue_depth`")
+            }
+            value => value,
+        };
         let history = match &utilization {
             MetricValue::Known(reading) if needs.history => {
                 let sample = Sample { at_ms: reading.at_ms, utilization: reading.value };

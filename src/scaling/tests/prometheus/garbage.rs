@@ -100,7 +100,10 @@ async fn prometheus_query_runs_once_per_interval_unless_it_changes() {
     fixture.queue_depth(START_MS + INTERVAL_MS + 1).await;
     assert!(server.requests()[6].contains("query=other&"), "a changed query must run immediately");
     fixture.spec().queue_depth_query.clear();
-    assert_eq!(fixture.queue_depth(START_MS + 2 * INTERVAL_MS).await, MetricValue::NotTold);
+    assert_eq!(
+        fixture.queue_depth(START_MS + 2 * INTERVAL_MS).await,
+        MetricValue::missing("`queries` has no `queue_depth`")
+    );
     fixture.pool.metrics = None;
     assert_eq!(fixture.values(ALL, START_MS + 2 * INTERVAL_MS).await, PoolMetricValues::default());
 }
