@@ -2,8 +2,9 @@ use navarch_fleet::{LogTime, OperationId};
 use navarch_proto::{
     api::{HealthStatus, JobOutcome, JobRecord, NodeMetadata, RegisterNodeRequest},
     fleet::{
-        CordonNode, CreateOperation, MachineActivity, RecordJobs, RecordSchedulerNodes,
-        RecordVerdict, RegisterNode, SchedulerNodeRecord, UncordonNode, proposal::Kind,
+        CordonNode, CreateOperation, DeclareLost, DrainNode, MachineActivity, Observation,
+        RecordJobs, RecordSchedulerNodes, RecordVerdict, RegisterNode, SchedulerNodeRecord,
+        UncordonNode, proposal::Kind,
     },
 };
 use navarch_store::{
@@ -75,6 +76,36 @@ async fn node_explanation_shows_whether_a_fault_is_unconfirmed_confirmed_or_over
         Kind::UncordonNode(UncordonNode { node_id: "n".to_owned(), ..Default::default() }),
     );
     assert_explains(&store, &["active: overridden fault: link 3", "an operator overrode it"]);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn report_with_an_inconclusive_check_is_not_called_healthy_while_its_fault_remains() {
+    let store = fleet();
+    fail_check(&store);
+    let status = HealthStatus::Unknown.into();
+    let verdict = RecordVerdict {
+        node_id: "n".to_owned(),
+        verdict: HealthStatus::Healthy.into(),
+        checks: HealthStatus::Healthy.into(),
+        observations: vec![Observation { rule: "nvlink".to_owned(), status, ..Default::default() }],
+        node_incarnation: 1,
+        ..RecordVerdict::default()
+    };
+    accept(&store, Kind::RecordVerdict(verdict));
+    assert_explains(&store, &["health: inconclusive in its latest report, but marked unhealthy"]);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn unhealthy_node_that_is_lost_during_its_drain_is_explained_as_lost() {
+    let store = fleet();
+    let node_id = || "n".to_owned();
+    fail_check(&store);
+    accept(&store, Kind::DrainNode(DrainNode { node_id: node_id(), ..Default::default() }));
+    assert_explains(&store, &["unhealthy (draining): "]);
+    let node_revision = store.view().fleet.node("n").unwrap().revision.0;
+    let loss = DeclareLost { node_id: node_id(), node_revision, ..Default::default() };
+    accept(&store, Kind::DeclareLost(loss));
+    assert_explains(&store, &["unhealthy (lost): "]);
 }
 
 #[tokio::test(flavor = "current_thread")]

@@ -1,4 +1,4 @@
-use navarch_fleet::{BreakerKey, FleetState, Liveness, LogTime, Node, SchedulingState};
+use navarch_fleet::{BreakerKey, FleetState, Liveness, LogTime, Node, NodeState, SchedulingState};
 use navarch_proto::api::{
     DecidingEvent, ExplainResponse, Finding, HealthEventType, HealthStatus, NodeBrief, NodeStatus,
 };
@@ -25,11 +25,16 @@ pub(crate) fn explain(
     let node = fleet.node(id).ok_or_else(|| unknown_node(id))?;
     let is_overdue = heartbeats.is_overdue(fleet, node, now);
     let state = fleet.node_state(node, is_overdue);
-    let status = match (state, node.administrative) {
-        (state, drain @ SchedulingState::Draining(_)) if state.is_failed() => {
-            format!("{state} ({drain})")
-        }
-        (state, _) => state.to_string(),
+    let status = match node.administrative {
+        drain @ SchedulingState::Draining(_) if state.is_failed() => match state {
+            // As in the list of nodes, missing heartbeats matter more than the drain.
+            NodeState::Unhealthy if node.is_lost() => format!("{state} (lost)"),
+            NodeState::Unhealthy if heartbeats.is_silent(fleet, node, now) => {
+                format!("{state} (silent)")
+            }
+            _ => format!("{state} ({drain})"),
+        },
+        _ => state.to_string(),
     };
     let why = why(fleet, node, is_overdue, now);
     let mut findings = vec![
@@ -156,7 +161,13 @@ fn administrative(node: &Node, now: LogTime) -> String {
 
 fn health(fleet: &FleetState, node: &Node, now: LogTime) -> String {
     let health = &node.health;
-    let mut text = word(health.verdict.as_str_name(), "HEALTH_STATUS_");
+    let is_inconclusive = health.verdict == HealthStatus::Healthy
+        && health.latched
+        && node.conditions().iter().any(|one| one.is_unknown);
+    let mut text = match is_inconclusive {
+        true => "inconclusive".to_owned(),
+        false => word(health.verdict.as_str_name(), "HEALTH_STATUS_"),
+    };
     // If the reason already starts with the health rule's name, the name is not repeated.
     let names_rule =
         !health.rule.is_empty() && health.reason.starts_with(&format!("rule {}", health.rule));
