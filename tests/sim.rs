@@ -61,6 +61,7 @@ fn assert_scenario_passes(name: &str) {
         assert_eq!(assertion["passed"], true, "{assertion:#}");
     }
     assert!(output.status.success());
+    assert_eq!(text(&output.stderr), "");
 }
 
 #[test]
@@ -427,4 +428,36 @@ fn fault_trace_file_larger_than_16_mib_is_rejected() {
     trace.set_len((16 << 20) + 1).unwrap();
     let error = text(&navarch(&["sim", "validate", file.to_str().unwrap()]).stderr);
     assert!(error.contains("fault_trace.json: the file is larger than 16 MiB"), "{error}");
+}
+
+fn run_text(scenario: &str) -> Output {
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("scenario.yaml");
+    fs::write(&file, scenario).unwrap();
+    navarch(&["sim", "run", file.to_str().unwrap()])
+}
+
+#[test]
+fn silent_nodes_do_not_count_as_healthy_while_a_breaker_keeps_them_from_being_lost() {
+    let assertions = "[{at: 20m, pool: {name: training, size: 4, healthy: 0}}, {lost_nodes: 0}]";
+    let four = scenario("20m", assertions).replace("min_nodes: 2", "min_nodes: 4");
+    let output = run_text(&(four + "timeline: [{at: 10m, fail: {pool: training, how: silent}}]\n"));
+    assert!(output.status.success(), "{}{}", text(&output.stdout), text(&output.stderr));
+    assert_eq!(text(&output.stderr), "");
+}
+
+#[test]
+fn step_that_matches_no_node_gives_a_warning() {
+    let timeline = "timeline:
+  - {at: 0s, fail: {pool: training, how: silent}}
+  - {at: 8m, uncordon: {pool: training}}
+  - {at: 9m, cordon: {pool: training, nodes: 1}}
+";
+    let output = run_text(&(scenario("10m", "[{lost_nodes: 0}]") + timeline));
+    let warnings = text(&output.stderr);
+    assert!(output.status.success(), "{warnings}");
+    assert_eq!(warnings.lines().count(), 2, "{warnings}");
+    for (line, at) in warnings.lines().zip(["at 0s (", "at 8m ("]) {
+        assert!(line.contains(at) && line.contains("no node matched"), "{line}");
+    }
 }

@@ -17,15 +17,14 @@ timeline:
   - {at: 0s, load: {pool: training, to: 50}}
   - {at: 30m, fail: {pool: training, how: check, check: gpu}}
   - {at: 3h, revive: {pool: training}}
-  - {at: 3h10m, uncordon: {pool: training}}
 assertions:
   - name: the faulty check marks every machine unhealthy
     at: 30m
     within: 10m
     pool: {name: training, healthy: 0}
-  - name: all ten machines are healthy again after the uncordon
-    at: 3h10m
-    within: 30m
+  - name: all ten machines are healthy again once the check passes
+    at: 3h
+    within: 10m
     pool: {name: training, size: 10, healthy: 10}
   - peak: {pool: training, max: 10}
   - machines_bought: 10

@@ -18,16 +18,13 @@ const CURRENT_FOR_MS: u64 = 60_000;
 /// a custom one.
 pub(crate) fn info(fleet: &FleetState, liveness: &Liveness, pool: &Pool, now: LogTime) -> PoolInfo {
     let (name, info) = (pool.name.as_str(), fleet.pool_info(pool));
-    let healthy = fleet.nodes_in_pool(name).filter(|node| fleet.is_serving(node));
     let drifted = Drift::current(fleet, name).map_or(0, |drift| drift.instances().len());
     let author = pool.decision.as_ref().and_then(|last| Autoscalers::author(&last.reason));
     let nodes = NodeCounts::of(fleet, liveness, fleet.nodes_in_pool(name), now);
     PoolInfo {
         in_service: Some(nodes.count(NodeState::is_in_service)),
         out_of_service: Some(nodes.count(NodeState::is_out_of_service)),
-        healthy_nodes: count(
-            healthy.filter(|node| !liveness.node_state(fleet, node, now).is_failed()),
-        ),
+        healthy_nodes: liveness.healthy_nodes(fleet, name, now),
         drifted: u32::try_from(drifted).unwrap_or(u32::MAX),
         autoscaler: author.map_or(info.autoscaler, str::to_owned),
         reason: target_reason(pool, now),

@@ -6,7 +6,7 @@ use serde::Serialize;
 use super::{
     error::SimError,
     losses::{GpuHoursLost, Losses},
-    scenario::Scenario,
+    scenario::{Scenario, step::Step},
     snapshot::{EventLog, Snapshot},
     target::SimulationTarget,
     verdicts::{TrackedAssertion, Verdict},
@@ -114,6 +114,23 @@ pub struct ExecutedStep {
     pub result: String,
 }
 
+impl ExecutedStep {
+    const NO_NODE: &str = "no node matches";
+
+    /// The `result` of a step that selects nodes is the list of their IDs.
+    fn of(at_ms: u64, step: &Step, result: String) -> Self {
+        let is_idle = step.selects_nodes() && result.is_empty();
+        let result = if is_idle { Self::NO_NODE.to_owned() } else { result };
+        Self { at_ms, step: step.to_string(), result }
+    }
+
+    /// Returns whether the step applies to nodes, and found none to apply to.
+    #[doc(hidden)]
+    pub fn found_no_node(&self) -> bool {
+        self.result == Self::NO_NODE
+    }
+}
+
 /// The old name of [`ExecutedStep`].
 #[deprecated(since = "0.3.0", note = "renamed to `ExecutedStep`")]
 pub type Done = ExecutedStep;
@@ -177,7 +194,7 @@ pub(super) async fn play(
         stage.pass_until(at_ms).await?;
         while let Some(mark) = steps.next_if(|mark| mark.at_ms <= at_ms) {
             let result = stage.perform(&mark.step).await?;
-            timeline.push(ExecutedStep { at_ms, step: mark.step.to_string(), result });
+            timeline.push(ExecutedStep::of(at_ms, &mark.step, result));
         }
         journal.extend(stage.events_since(journal.last_index()).await?);
         let is_sample = at_ms % sample_every == 0 || at_ms == scenario.duration_ms;

@@ -36,6 +36,14 @@ impl Liveness {
         fleet.node_state(node, self.is_overdue(fleet, node, now))
     }
 
+    /// Returns the number of a pool's nodes that every output counts as healthy.
+    #[doc(hidden)]
+    pub fn healthy_nodes(&self, fleet: &FleetState, pool: &str, now: LogTime) -> u32 {
+        let serving = fleet.nodes_in_pool(pool).filter(|node| fleet.is_serving(node));
+        let healthy = serving.filter(|node| !self.node_state(fleet, node, now).is_failed());
+        u32::try_from(healthy.count()).unwrap_or(u32::MAX)
+    }
+
     /// Returns whether the node's agent has had a whole heartbeat timeout to reach this leader.
     #[doc(hidden)]
     pub fn has_timed_out(&self, fleet: &FleetState, node: &Node, now_ms: u64) -> bool {

@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use clap::{Args, Subcommand};
 use navarch_config::{ConfigError, format_millis, nearest};
 use navarch_sim::{FullRun, Scenario, shipped};
-use navarch_util::counted;
+use navarch_util::{counted, one_line};
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
@@ -134,6 +134,7 @@ impl RunArguments {
             let run = self.play(scenario, data, stop.as_ref(), invocation).await?;
             let took = invocation.clock.now().since(begun).as_secs_f64();
             show(&run, took, invocation)?;
+            warn_of_idle_steps(&run);
             if let Some(folder) = report {
                 let page = navarch_sim::write_full_report(&run, &folder)
                     .map_err(|error| Failure::refused(error.to_string()))?;
@@ -165,6 +166,18 @@ impl RunArguments {
         let name = scenario.name.clone();
         let run = navarch_sim::run_full(scenario, &*invocation.spawner).await;
         run.map_err(|error| Failure::refused(format!("{name}: {error}")))
+    }
+}
+
+/// Warns of each step without an effect, after which assertions can pass for the wrong reason.
+fn warn_of_idle_steps(FullRun { run, .. }: &FullRun) {
+    for one in run.timeline.iter().filter(|one| one.found_no_node()) {
+        let (name, at) = (&run.scenario, format_millis(one.at_ms));
+        message(&one_line(&format!(
+            "warning: {name}: the step at {at} ({}) did nothing, because no node matched; check its \
+             time and its pool",
+            one.step
+        )));
     }
 }
 

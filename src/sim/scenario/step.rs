@@ -54,6 +54,20 @@ pub(crate) enum Step {
     Apply(Box<Configuration>, bool),
 }
 
+impl Step {
+    /// Returns whether the step applies to a choice of nodes.
+    pub(crate) fn selects_nodes(&self) -> bool {
+        matches!(
+            self,
+            Self::Fail(..)
+                | Self::Revive(_)
+                | Self::Cordon(_)
+                | Self::Drain(..)
+                | Self::Uncordon(_)
+        )
+    }
+}
+
 /// A change in a pool's GPU utilization.
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) struct Load {

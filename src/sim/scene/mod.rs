@@ -293,7 +293,7 @@ impl SimulationTarget for Scene {
             let state = PoolSnapshot {
                 target: info.target,
                 size: info.size,
-                healthy: info.healthy_nodes,
+                healthy: self.replica.liveness.healthy_nodes(&fleet, &info.name, now),
                 utilization,
                 peak: total.peaks.get(&info.name).copied().unwrap_or(0),
             };
