@@ -146,9 +146,8 @@ fn plan(
         // have recovered by the time it closes.
         let stopped = fleet.pool_stopped_by(name, now.fleet).is_some();
         let waits = fleet.is_paused(name) || (decision.cause == Cause::Repair && stopped);
-        let decided = proposal(pool, view.limits, decision).filter(|_| !waits)?;
-        let inputs = Some(DecisionInputs { demand, ..to_inputs(&view, gates) });
-        Some(Kind::SetPoolTarget(SetPoolTarget { inputs, ..decided }))
+        let inputs = DecisionInputs { demand, ..to_inputs(&view, gates) };
+        proposal(pool, view.limits, decision, inputs).filter(|_| !waits).map(Kind::SetPoolTarget)
     };
     pools(fleet).filter_map(decide).collect()
 }
@@ -262,10 +261,21 @@ fn view(
     }
 }
 
-/// Returns a proposal if the decision changes the target or its cause, or gives a new reason for
-/// missing data. Repeated decisions are not logged. The target is clamped because a schedule window
-/// may exceed the pool's limits.
-fn proposal(pool: &Pool, limits: Limits, decision: Decision) -> Option<SetPoolTarget> {
+/// Returns which of the metrics that strategies decide on have a value.
+fn known_metrics(inputs: &DecisionInputs) -> [bool; 3] {
+    let demand = inputs.demand.as_ref().and_then(|demand| demand.nodes);
+    [inputs.utilization.is_some(), inputs.queue_depth.is_some(), demand.is_some()]
+}
+
+/// Returns a proposal if the decision changes the target, its cause or the metrics that are missing,
+/// or gives a new reason for missing data. Repeated decisions are not logged. The target is clamped
+/// because a schedule window may exceed the pool's limits.
+fn proposal(
+    pool: &Pool,
+    limits: Limits,
+    decision: Decision,
+    inputs: DecisionInputs,
+) -> Option<SetPoolTarget> {
     let target = limits.clamp(decision.target);
     // A job may start on a machine that a launch group releases. The target must then rise at once,
     // also if the demand was computed just before the release ended, and still omits the group.
@@ -279,7 +289,10 @@ fn proposal(pool: &Pool, limits: Limits, decision: Decision) -> Option<SetPoolTa
     truncate(&mut reason, MAX_REASON_BYTES);
     let last = pool.decision.as_ref().map_or("", |last| last.cause.as_str());
     let cause = decision.cause.as_str();
-    let is_new = cause != last || (decision.cause == Cause::NoData && *pool.reason != *reason);
+    let before = pool.decision.as_ref().and_then(|last| last.inputs.as_ref());
+    let is_new = cause != last
+        || before.is_some_and(|before| known_metrics(before) != known_metrics(&inputs))
+        || (decision.cause == Cause::NoData && *pool.reason != *reason);
     (target != pool.target || is_new).then(|| SetPoolTarget {
         pool: pool.name.as_str().to_owned(),
         target,
@@ -287,7 +300,7 @@ fn proposal(pool: &Pool, limits: Limits, decision: Decision) -> Option<SetPoolTa
         reason,
         pool_revision: pool.revision.0,
         cause: cause.to_owned(),
-        inputs: None,
+        inputs: Some(inputs),
     })
 }
 

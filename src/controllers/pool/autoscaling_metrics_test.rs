@@ -5,7 +5,7 @@ use std::sync::Arc;
 use futures::FutureExt as _;
 use navarch_fleet::FleetState;
 use navarch_proto::fleet::{
-    Autoscaling, CordonNode, DrainNode, PoolSpec, Predictive, Queue, RecordPoolMetrics,
+    Autoscaling, Composite, CordonNode, DrainNode, PoolSpec, Predictive, Queue, RecordPoolMetrics,
     autoscaling::Strategy, proposal::Kind,
 };
 use navarch_scaling::{
@@ -219,4 +219,27 @@ async fn pool_whose_metrics_are_missing_is_a_problem_unless_it_has_nothing_to_me
     world.advance(60).await;
     assert_eq!(problems(&world), ["no-metrics/a"]);
     assert_eq!(problems(&TestFleet::new(vec![predictive(3)])), [""; 0]);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn composite_records_its_decision_when_a_member_gains_or_loses_data_at_the_same_target() {
+    let member = |strategy| Autoscaling { strategy: Some(strategy) };
+    let autoscalers = vec![
+        member(Strategy::Scheduled(Box::default())),
+        member(Strategy::Queue(Queue { jobs_per_node: 10 })),
+    ];
+    let composite = Strategy::Composite(Composite { mode: "max".to_owned(), autoscalers });
+    let world = TestFleet::new(vec![scaled(composite, 1, 20)]);
+    let lacks_data = |world: &TestFleet| {
+        let (target, reason) = pass(world);
+        assert_eq!(target, 1, "{reason}");
+        reason.contains("no recent queue depth data")
+    };
+    assert!(lacks_data(&world));
+    report(&world, 10, 60_000);
+    assert!(!lacks_data(&world));
+    world.advance(60).await;
+    assert!(lacks_data(&world));
+    assert!(lacks_data(&world));
+    assert_eq!(world.events("pool-decided").len(), 3);
 }
