@@ -180,9 +180,17 @@ pools:
 
 #[test]
 fn queue_strategy_whose_prometheus_has_no_query_for_the_depth_produces_a_warning() {
-    for (kind, query, expected) in
-        [("queue", "pending_jobs", 1), ("queue", "queue_depth", 0), ("reactive", "utilization", 0)]
-    {
+    let composite = "type: composite, strategies: [{type: reactive}, {type: queue}]";
+    for (strategy, query, order, expected) in [
+        ("type: queue", "pending_jobs", "", 1),
+        ("type: queue", "queue_depth", "", 0),
+        ("type: queue", "pending_jobs", "order: [pushed],", 0),
+        ("type: reactive", "utilization", "order: [prometheus],", 0),
+        ("type: predictive, fallback: {type: queue}", "pending_jobs", "", 1),
+        (composite, "pending_jobs", "", 1),
+        (composite, "utilization", "", 0),
+        (composite, "utilization", "order: [prometheus, heartbeats],", 1),
+    ] {
         let text = format!(
             "\
 providers: {{f: {{type: fake}}}}
@@ -191,13 +199,13 @@ pools:
     provider: f
     instance_type: t
     max_nodes: 1
-    autoscaling: {{type: {kind}}}
-    metrics: {{prometheus: {{url: 'http://127.0.0.1:9090', queries: {{{query}: jobs}}}}}}
+    autoscaling: {{{strategy}}}
+    metrics: {{{order} prometheus: {{url: 'http://127.0.0.1:9090', queries: {{{query}: jobs}}}}}}
 "
         );
         let warnings = read(&text).warnings;
-        assert_eq!(warnings.len(), expected, "{warnings:#?}");
-        assert!(warnings.iter().all(|one| one.contains("has no `queue_depth`")), "{warnings:#?}");
+        let found = warnings.iter().filter(|one| one.contains("has no `queue_depth`"));
+        assert_eq!(found.count(), expected, "{text}{warnings:#?}");
     }
 }
 

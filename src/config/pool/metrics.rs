@@ -1,6 +1,8 @@
 //! The sources of a pool's metrics.
 
-use navarch_proto::fleet::{PoolMetricsSpec, PoolSpec, PrometheusSpec, autoscaling::Strategy};
+use navarch_proto::fleet::{
+    Autoscaling, PoolMetricsSpec, PoolSpec, PrometheusSpec, autoscaling::Strategy,
+};
 
 use crate::{
     key::{
@@ -53,8 +55,7 @@ keys! {
 }
 
 fn check(section: &Section<'_>, PoolMetricsSpec { order, prometheus, .. }: &mut PoolMetricsSpec) {
-    let is_used = order.is_empty() || order.iter().any(|name| name == "prometheus");
-    match (is_used, prometheus.is_some()) {
+    match (includes(order, "prometheus"), prometheus.is_some()) {
         (false, true) => {
             section.warning("prometheus", "not used, because `order` does not include `prometheus`")
         }
@@ -65,17 +66,37 @@ fn check(section: &Section<'_>, PoolMetricsSpec { order, prometheus, .. }: &mut 
     }
 }
 
-/// Warns that Prometheus cannot drive a `queue` strategy, which reads only the queue's depth.
+/// Warns that Prometheus cannot drive a `queue` strategy, which reads only the queue's depth. A pool
+/// may deliberately query its utilization, and get the depth from another source.
 pub(super) fn warn_if_queue_has_no_query(section: &Section<'_>, pool: &PoolSpec) {
-    let strategy = pool.autoscaling.as_ref().and_then(|one| one.strategy.as_ref());
-    let prometheus = pool.metrics.as_ref().and_then(|metrics| metrics.prometheus.as_ref());
-    if matches!(strategy, Some(Strategy::Queue(_)))
-        && prometheus.is_some_and(|spec| spec.queue_depth_query.is_empty())
+    let Some(PoolMetricsSpec { order, prometheus: Some(spec), .. }) = &pool.metrics else { return };
+    let has_other_source =
+        includes(order, "pushed") || order.iter().any(|name| name.starts_with(CUSTOM_PREFIX));
+    let is_deliberate = has_other_source && !spec.utilization_query.is_empty();
+    if pool.autoscaling.as_ref().is_some_and(has_queue)
+        && includes(order, "prometheus")
+        && spec.queue_depth_query.is_empty()
+        && !is_deliberate
     {
-        let message = "`prometheus.queries` has no `queue_depth`, which the `queue` strategy needs; \
-                       add that query, or push the value with `navarch pool report`";
+        let message =
+            "`prometheus.queries` has no `queue_depth`, which the `queue` strategy needs; add it";
         section.warning("metrics", message);
     }
+}
+
+fn has_queue(autoscaling: &Autoscaling) -> bool {
+    match &autoscaling.strategy {
+        Some(Strategy::Queue(_)) => true,
+        Some(Strategy::Scheduled(one)) => one.fallback.as_deref().is_some_and(has_queue),
+        Some(Strategy::Predictive(one)) => one.fallback.as_deref().is_some_and(has_queue),
+        Some(Strategy::Composite(one)) => one.autoscalers.iter().any(has_queue),
+        Some(Strategy::Reactive(_) | Strategy::Demand(_)) | None => false,
+    }
+}
+
+/// Returns whether a built-in source is used. The default order has all of them.
+fn includes(order: &[String], source: &str) -> bool {
+    order.is_empty() || order.iter().any(|name| name == source)
 }
 
 fn order(section: &Section<'_>, key: &str) -> Option<Vec<String>> {
