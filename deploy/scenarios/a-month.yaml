@@ -27,7 +27,7 @@ failures:
   # Meta's clusters RSC-1 and RSC-2: arXiv 2410.21680.
   per_1000_node_days: [6.5, 2.3]
   by_hand: 60m
-  invisible_percent: 28
+  invisible_percent: 24
   time_to_find: 60m
   # The weights are the 419 unexpected interruptions in table 5 of the Llama 3 report, arXiv 2407.21783. The report
   # gives neither symptoms nor repairs, so `how`, `mended_by` and the even split of its 148 faulty GPUs are assumptions.

@@ -117,7 +117,7 @@ mod tests {
         let mean = total_ms / count as u64 / 3_600_000;
         assert!((31..=34).contains(&median) && (175..=200).contains(&mean), "{median} {mean}");
         let invisible = failures.iter().filter(|one| one.kind.symptom == Symptom::Invisible);
-        assert!((27..=28).contains(&(100 * invisible.count() / count)));
+        assert!((23..=24).contains(&(100 * invisible.count() / count)));
     }
 
     /// `--compare` is fair only if every strategy gets the same failures.
