@@ -458,6 +458,6 @@ fn step_that_matches_no_node_gives_a_warning() {
     assert!(output.status.success(), "{warnings}");
     assert_eq!(warnings.lines().count(), 2, "{warnings}");
     for (line, at) in warnings.lines().zip(["at 0s (", "at 8m ("]) {
-        assert!(line.contains(at) && line.contains("no node matched"), "{line}");
+        assert!(line.contains(at) && line.contains("did nothing, because no node"), "{line}");
     }
 }

@@ -20,8 +20,8 @@ use super::{
 /// `navarch breaker ...`
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum BreakerCommand {
-    /// List the circuit breakers of the fleet, pools, zones and domains; an open breaker pauses
-    /// node loss detection and replacement
+    /// List the circuit breakers of the fleet, pools and zones, and of domains that have opened or
+    /// been overridden; an open breaker pauses node loss detection and replacement
     List,
     /// Temporarily force a breaker closed, or open with --open
     Override(OverrideArguments),

@@ -174,8 +174,8 @@ fn warn_of_idle_steps(FullRun { run, .. }: &FullRun) {
     for one in run.timeline.iter().filter(|one| one.found_no_node()) {
         let (name, at) = (&run.scenario, format_millis(one.at_ms));
         message(&one_line(&format!(
-            "warning: {name}: the step at {at} ({}) did nothing, because no node matched; check its \
-             time and its pool",
+            "warning: {name}: the step at {at} ({}) did nothing, because no node of the pool was \
+             in a state that it applies to",
             one.step
         )));
     }
