@@ -50,7 +50,7 @@ impl Record for NodeInfo {
             self.instance_id.as_str().into(),
             metadata.hostname.into(),
             labels(&metadata.labels).into(),
-            self.reason.as_str().into(),
+            reason(self).into(),
         ]
     }
 
@@ -115,6 +115,16 @@ pub(crate) fn state_cell(node: &NodeInfo) -> Cell {
         _ => "",
     };
     Cell::styled(format!("{state}{detail}"), state_style(state))
+}
+
+/// Returns the reason for the node's state. The API's `reason` is that of its status, which is active
+/// for a degraded node.
+fn reason(node: &NodeInfo) -> String {
+    if NodeState::of_info(node) != NodeState::Degraded {
+        return node.reason.clone();
+    }
+    let messages: Vec<_> = node.conditions.iter().map(|one| one.message.as_str()).collect();
+    if messages.is_empty() { node.health_rule.clone() } else { messages.join("; ") }
 }
 
 /// Returns why a node is out of service.
@@ -216,6 +226,23 @@ mod tests {
         assert_eq!(health(&node).text(), "healthy");
         node.unhealthy_reasons.push("XID 79".to_owned());
         assert_eq!(health(&node).text(), "unhealthy");
+    }
+
+    #[test]
+    fn degraded_node_shows_its_warnings_as_its_reason() {
+        let shown = |node: &NodeInfo| node.cells(0).last().unwrap().text().to_owned();
+        let mut node = NodeInfo {
+            state: "degraded".to_owned(),
+            reason: "uncordoned by an operator".to_owned(),
+            health_rule: "thermal".to_owned(),
+            ..NodeInfo::default()
+        };
+        assert_eq!(shown(&node), "thermal");
+        let warning = |text: &str| NodeCondition { message: text.to_owned(), ..Default::default() };
+        node.conditions = vec![warning("GPU 0 is hot"), warning("maintenance in 3 days")];
+        assert_eq!(shown(&node), "GPU 0 is hot; maintenance in 3 days");
+        node.state = "active".to_owned();
+        assert_eq!(shown(&node), "uncordoned by an operator");
     }
 
     #[test]
