@@ -7,19 +7,15 @@ use crate::group::{Turn, skip};
 #[tokio::test]
 async fn data_and_interfaces_of_earlier_releases_still_work() {
     let _turn = Turn::take().await;
+    // The script's output is not collected, so that it is also shown if the test times out.
     let check = Command::new("python3")
         .args(["tests/released/check.py", env!("CARGO_BIN_EXE_navarch")])
         .stdin(Stdio::null())
         .kill_on_drop(true)
-        .output()
+        .status()
         .await;
-    let check = match check {
-        Err(error) if error.kind() == ErrorKind::NotFound => {
-            return skip("python3 is not installed");
-        }
-        other => other.unwrap(),
-    };
-    let cli_output = String::from_utf8_lossy(&check.stdout);
-    let errors = String::from_utf8_lossy(&check.stderr);
-    assert!(check.status.success(), "{cli_output}{errors}");
+    match check {
+        Err(error) if error.kind() == ErrorKind::NotFound => skip("python3 is not installed"),
+        status => assert!(status.unwrap().success(), "see the lines that begin with FAILED"),
+    }
 }

@@ -41,7 +41,7 @@ impl Record for BreakerInfo {
             self.name.as_str().into(),
             state,
             age::age(self.open_since.as_ref(), now_ms).into(),
-            self.nodes.to_string().into(),
+            self.live_nodes.unwrap_or(self.nodes).to_string().into(),
             forced.into(),
             self.override_by.as_str().into(),
             age::ahead(self.closes_at.as_ref(), now_ms).into(),
@@ -69,5 +69,13 @@ mod tests {
         assert!(texts[5].contains("closed for 60s"), "{texts:?}");
         assert!(texts[8].contains("the switch was replaced"), "{texts:?}");
         assert_eq!(Record::name(&breaker), "pool/a");
+    }
+
+    #[test]
+    fn circuit_breaker_table_row_omits_terminated_nodes_if_the_replica_reports_them() {
+        for (live_nodes, expected) in [(Some(0), "0"), (None, "4")] {
+            let breaker = BreakerInfo { nodes: 4, live_nodes, ..BreakerInfo::default() };
+            assert_eq!(breaker.cells(0)[4].text(), expected);
+        }
     }
 }

@@ -174,7 +174,8 @@ impl FleetState {
             override_until: forced.map(|forced| forced.until.to_timestamp()),
             override_reason: forced.map(|forced| forced.reason.to_string()).unwrap_or_default(),
             override_by: forced.map(|forced| forced.actor.to_string()).unwrap_or_default(),
-            nodes: u32::try_from(self.live_size(key)).unwrap_or(u32::MAX),
+            nodes: u32::try_from(self.group_size(key).unwrap_or(0)).unwrap_or(u32::MAX),
+            live_nodes: Some(u32::try_from(self.live_size(key)).unwrap_or(u32::MAX)),
         }
     }
 }

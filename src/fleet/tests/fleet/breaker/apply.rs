@@ -183,9 +183,8 @@ fn size_of_a_circuit_breaker_omits_terminated_nodes() {
     let zone = fleet.state.node("m1").unwrap().zone_key();
     let keys =
         [BreakerKey::fleet(), BreakerKey::pool("a"), BreakerKey::zone(&zone), BreakerKey::pool("")];
-    let sizes = |fleet: &Fleet| {
-        keys.each_ref().map(|key| fleet.state.breaker_info(key, fleet.state.log_time()).nodes)
-    };
+    let info = |fleet: &Fleet, key| fleet.state.breaker_info(key, fleet.state.log_time());
+    let sizes = |fleet: &Fleet| keys.each_ref().map(|key| info(fleet, key).live_nodes.unwrap());
     let [_, _, in_zone, _] = sizes(&fleet);
     assert_eq!(sizes(&fleet), [2, 1, in_zone, 1]);
     let instance_id = || "i1".to_owned();
@@ -195,6 +194,7 @@ fn size_of_a_circuit_breaker_omits_terminated_nodes() {
     fleet.accept(Kind::RecordTermination(record));
     assert!(fleet.state.node("m1").unwrap().is_gone());
     assert_eq!(sizes(&fleet), [1, 0, in_zone - 1, 1]);
+    assert_eq!(info(&fleet, &keys[0]).nodes, 2, "the released field keeps its meaning");
 }
 
 #[test]
