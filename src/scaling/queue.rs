@@ -1,4 +1,5 @@
 use navarch_proto::fleet::Queue;
+use navarch_util::counted;
 
 use super::{
     decision::Decision,
@@ -27,7 +28,8 @@ pub(super) fn decide(queue: &Queue, view: &PoolView) -> Decision {
         }
         None => String::new(),
     };
-    let metrics = format!("{depth}{pending}: {needed} nodes at {per_node} jobs per node");
+    let (nodes, jobs) = (counted(needed, "node"), counted(per_node, "job"));
+    let metrics = format!("{depth}{pending}: {nodes} at {jobs} per node");
     Decision::demand(view, needed, &metrics)
 }
 

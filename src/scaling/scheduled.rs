@@ -152,7 +152,7 @@ mod tests {
         assert_eq!((decision.target, decision.cause), (12, Cause::Demand));
         assert_eq!(
             decision.reason,
-            "window 9 to 18 h UTC (10 to 12 nodes): queue depth 50: 50 nodes at 1 jobs per node: 11 to 12, limited to the maximum 12"
+            "window 9 to 18 h UTC (10 to 12 nodes): queue depth 50: 50 nodes at 1 job per node: 11 to 12, limited to the maximum 12"
         );
         view.queue_depth = None;
         assert_eq!(decide(&scheduled, &view).cause, Cause::NoData);

@@ -117,14 +117,28 @@ pub(crate) fn state_cell(node: &NodeInfo) -> Cell {
     Cell::styled(format!("{state}{detail}"), state_style(state))
 }
 
-/// Returns the reason for the node's state. The API's `reason` is that of its status, which is active
-/// for a degraded node.
+/// Returns the reason for the node's state. The API's `reason` is only that of its status, which
+/// ignores warnings, overdue heartbeats and the scheduler, and can hide a fault.
 fn reason(node: &NodeInfo) -> String {
-    if NodeState::of_info(node) != NodeState::Degraded {
-        return node.reason.clone();
+    let (state, outage) = (NodeState::of_info(node), outage_reason(node));
+    match node.status() {
+        _ if state == NodeState::Degraded => warnings(node),
+        NodeStatus::Active if state.is_out_of_service() => outage.to_owned(),
+        _ if !state.is_failed() || node.reason.contains(outage) => node.reason.clone(),
+        _ if node.reason.is_empty() => outage.to_owned(),
+        NodeStatus::Cordoned | NodeStatus::Draining => format!("{outage}; {}", node.reason),
+        _ => node.reason.clone(),
     }
-    let messages: Vec<_> = node.conditions.iter().map(|one| one.message.as_str()).collect();
-    if messages.is_empty() { node.health_rule.clone() } else { messages.join("; ") }
+}
+
+/// Describes why a node is degraded. Older groups report only the rule.
+fn warnings(node: &NodeInfo) -> String {
+    let named = |NodeCondition { rule, message, .. }: &NodeCondition| match message.contains(rule) {
+        true => message.clone(),
+        false => format!("{rule}: {message}"),
+    };
+    let all: Vec<_> = node.conditions.iter().map(named).collect();
+    if all.is_empty() { node.health_rule.clone() } else { all.join("; ") }
 }
 
 /// Returns why a node is out of service.
@@ -228,21 +242,48 @@ mod tests {
         assert_eq!(health(&node).text(), "unhealthy");
     }
 
+    fn shown_reason(node: &NodeInfo) -> String {
+        node.cells(0).last().unwrap().text().to_owned()
+    }
+
+    fn node_in(state: &str, status: NodeStatus, reason: &str) -> NodeInfo {
+        let (state, reason) = (state.to_owned(), reason.to_owned());
+        NodeInfo { state, status: status.into(), reason, ..NodeInfo::default() }
+    }
+
     #[test]
     fn degraded_node_shows_its_warnings_as_its_reason() {
-        let shown = |node: &NodeInfo| node.cells(0).last().unwrap().text().to_owned();
-        let mut node = NodeInfo {
-            state: "degraded".to_owned(),
-            reason: "uncordoned by an operator".to_owned(),
-            health_rule: "thermal".to_owned(),
-            ..NodeInfo::default()
+        let mut node = node_in("degraded", NodeStatus::Active, "uncordoned by an operator");
+        node.health_rule = "thermal".to_owned();
+        assert_eq!(shown_reason(&node), "thermal");
+        let warning = |rule: &str, message: &str| NodeCondition {
+            rule: rule.to_owned(),
+            message: message.to_owned(),
+            ..NodeCondition::default()
         };
-        assert_eq!(shown(&node), "thermal");
-        let warning = |text: &str| NodeCondition { message: text.to_owned(), ..Default::default() };
-        node.conditions = vec![warning("GPU 0 is hot"), warning("maintenance in 3 days")];
-        assert_eq!(shown(&node), "GPU 0 is hot; maintenance in 3 days");
-        node.state = "active".to_owned();
-        assert_eq!(shown(&node), "uncordoned by an operator");
+        node.conditions =
+            vec![warning("thermal", "rule thermal: hot"), warning("disk", "91% full")];
+        assert_eq!(shown_reason(&node), "rule thermal: hot; disk: 91% full");
+    }
+
+    #[test]
+    fn reason_of_a_node_explains_its_state_and_not_only_its_status() {
+        let faulty = |status, reason| NodeInfo {
+            unhealthy_reasons: vec!["raid: broken".to_owned()],
+            ..node_in("unhealthy", status, reason)
+        };
+        for (node, expected) in [
+            (node_in("active", NodeStatus::Active, "done looking"), "done looking"),
+            (node_in("silent", NodeStatus::Active, "done looking"), "no heartbeat"),
+            (node_in("silent", NodeStatus::Cordoned, "cables"), "no heartbeat; cables"),
+            (node_in("silent", NodeStatus::Cordoned, ""), "no heartbeat"),
+            (node_in("lost", NodeStatus::Unhealthy, "silent for 2m"), "silent for 2m"),
+            (node_in("cordoned", NodeStatus::Cordoned, "cables"), "cables"),
+            (faulty(NodeStatus::Draining, "swap it"), "raid: broken; swap it"),
+            (faulty(NodeStatus::Draining, "repair: raid: broken"), "repair: raid: broken"),
+        ] {
+            assert_eq!(shown_reason(&node), expected);
+        }
     }
 
     #[test]

@@ -119,7 +119,7 @@ fn overridden(before: &api::NodeInfo) -> String {
             format!("{CLEARED}: {}", before.reason)
         }
         api::HealthStatus::Degraded => {
-            format!("; the node is degraded according to health rule {}", before.health_rule)
+            format!("; the node is degraded according to the rule or check {}", before.health_rule)
         }
         _ => String::new(),
     }

@@ -207,8 +207,8 @@ impl BreakerInputs<'_> {
     fn closed(&self) -> String {
         let settings = self.fleet.settings();
         format!(
-            "less than {} % of the nodes, or only one, were failing for {} s; heartbeat timeouts \
-             restart now",
+            "less than {} % of the nodes, or only one, were failing for {} s, not counting \
+             failures older than `window`; heartbeat timeouts restart now",
             settings.breaker_close_percent,
             settings.breaker_window_ms / 1_000
         )

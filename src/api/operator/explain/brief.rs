@@ -206,7 +206,7 @@ fn until(info: &OperationInfo, dead_jobs_leave_at: Option<LogTime>, now: LogTime
         format!("the deadline {} {}", if at > now { "is" } else { "was" }, relative(at, now))
     });
     let parts: Vec<_> = dead.into_iter().chain(wait).chain(deadline).collect();
-    if parts.is_empty() { "no deadline is set".to_owned() } else { parts.join("; ") }
+    if parts.is_empty() { "no deadline is running".to_owned() } else { parts.join("; ") }
 }
 
 /// Describes the node's latest notable events, without the reasons that the brief has given.
