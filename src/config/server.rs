@@ -68,7 +68,7 @@ keys! {
         /// declared lost. Default: three intervals.
         heartbeat_timeout: duration().diffs_zero() => settings.heartbeat_timeout_ms;
         /// The interval of agents' health checks. An agent applies a change with its next report;
-        /// one of 0.2.0 or a Go daemon, when it restarts.
+        /// a Go daemon, when it restarts.
         health_check_interval: duration().default(MINUTE_MS) => settings.health_check_interval_ms;
         /// The interval of the autoscaler.
         autoscale_interval: duration().default(30 * SECOND_MS) => settings.autoscale_interval_ms;

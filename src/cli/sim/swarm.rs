@@ -25,8 +25,8 @@ pub(crate) struct SwarmArguments {
     /// Random seed of the first simulation
     #[arg(long, value_name = "N", default_value_t = 0)]
     first: u32,
-    /// Feature level to simulate; level 1 runs the planner of release 0.2.0, which is known to
-    /// violate some invariants
+    /// Feature level to simulate; level 1 runs an older planner, which is known to violate some
+    /// invariants
     #[arg(
         long,
         value_name = "LEVEL",
