@@ -166,7 +166,7 @@ struct Dependency {
 
 impl Package {
     fn short_name(&self) -> &str {
-        self.name.strip_prefix("navarch-").unwrap_or(&self.name)
+        self.name.trim_prefix("navarch-")
     }
 
     fn normal_dependencies(&self) -> impl Iterator<Item = &str> {

@@ -119,7 +119,7 @@ async fn statuses_without_token(mut options: Options, directory: &Path) -> [u16;
             }
         };
         clock.timeout(LIMIT, first_backup).await.expect("no backup was saved");
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        navarch_host::install_crypto_provider();
         let http = reqwest::Client::builder().no_proxy().build().unwrap();
         let call = http.post(format!("{url}/navarch.OperatorService/ListPools"));
         let call = call.json(&serde_json::json!({})).send().await.unwrap();

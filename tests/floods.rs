@@ -66,7 +66,7 @@ impl Process {
         // The server exits when this process ends and closes its standard input.
         command.stdin(Stdio::piped());
         let child = command.stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        navarch_host::install_crypto_provider();
         let client = reqwest::Client::builder().http2_prior_knowledge().build().unwrap();
         let mut process = Self { child, address, client, _data: data };
         let clock = Clock::system();

@@ -62,8 +62,7 @@ impl Replica {
         let serving = runtime.spawn(async move {
             server.serve(CancellationToken::new()).await.unwrap();
         });
-        // Installing the TLS crypto provider fails harmlessly if one is already installed.
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        navarch_host::install_crypto_provider();
         let client = reqwest::Client::builder().http2_prior_knowledge().build().unwrap();
         let replica = Self { runtime, address, client, serving, _data: data };
         // Once the pool can be read, the replica is the leader and has applied its configuration.

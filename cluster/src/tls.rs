@@ -17,7 +17,6 @@ use navarch_host::{FileLimit, Mutex, Stream};
 use rustls::{
     ClientConfig, RootCertStore, ServerConfig,
     client::WebPkiServerVerifier,
-    crypto::ring,
     pki_types::{
         CertificateDer, PrivateKeyDer, ServerName,
         pem::{self, PemObject as _},
@@ -185,7 +184,7 @@ fn server_config(
     ca_roots: &Arc<RootCertStore>,
     (chain, key): Identity,
 ) -> Result<ServerConfig, Failure> {
-    let provider = Arc::new(ring::default_provider());
+    let provider = navarch_host::crypto_provider();
     let verifier =
         WebPkiClientVerifier::builder_with_provider(Arc::clone(ca_roots), Arc::clone(&provider));
     let mut config = ServerConfig::builder_with_provider(provider)
@@ -200,7 +199,7 @@ fn client_config(
     ca_roots: &Arc<RootCertStore>,
     (chain, key): Identity,
 ) -> Result<ClientConfig, Failure> {
-    let provider = Arc::new(ring::default_provider());
+    let provider = navarch_host::crypto_provider();
     let verifier =
         WebPkiServerVerifier::builder_with_provider(Arc::clone(ca_roots), Arc::clone(&provider));
     let mut config = ClientConfig::builder_with_provider(provider)

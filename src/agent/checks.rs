@@ -52,7 +52,7 @@ pub(super) async fn check_gpus(
     let fault = source.driver_fault().or(fault);
     // With `--expected-gpus 0`, the driver's state is omitted, so that the control plane does not
     // apply its own expected GPU count.
-    let report = |report| Some(report).filter(|_| config.expected_gpus != Some(0));
+    let report = |report| (config.expected_gpus != Some(0)).then_some(report);
     let both = |result: (HealthStatus, String), report| GpuChecks {
         boot: result.clone(),
         nvml: result,

@@ -35,7 +35,7 @@ async fn exchange(path: &Path, line: &str) -> io::Result<String> {
     loop {
         let read = stream.read(&mut buffer).await?;
         if read == 0 {
-            return Ok(String::from_utf8_lossy(&answer).into_owned());
+            return Ok(String::from_utf8_lossy_owned(answer));
         }
         answer.extend_from_slice(&buffer[..read]);
         // Keep the end of the response, because it contains the exit status.

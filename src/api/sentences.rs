@@ -150,7 +150,7 @@ pub(crate) fn what(event: &FleetEvent) -> String {
         "spare-reserved" => "became a spare",
         "spare-activated" => "changed from spare to active",
         "token-created" if !value("subject").is_empty() => "signed in",
-        kind => kind.strip_prefix(subject).unwrap_or(kind).trim_start_matches('-'),
+        kind => kind.trim_prefix(subject).trim_start_matches('-'),
     };
     let outcome = [value("result"), value("state")]
         .into_iter()

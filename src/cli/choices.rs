@@ -75,7 +75,7 @@ pub(crate) fn pairs(pairs: &[(String, String)]) -> BTreeMap<String, String> {
 
 /// Shortens a proto enum name for tables: `NODE_STATUS_ACTIVE` becomes `active`.
 pub(crate) fn short(full_name: &str, prefix: &str) -> String {
-    let rest = full_name.strip_prefix(prefix).unwrap_or(full_name);
+    let rest = full_name.trim_prefix(prefix);
     rest.trim_start_matches('_').to_lowercase().replace('_', "-")
 }
 

@@ -68,7 +68,7 @@ impl ContextFile {
         if text.trim().is_empty() {
             return Ok(Self::default());
         }
-        let file: Self = serde_saphyr::from_str(text).map_err(|error| error.to_string())?;
+        let file: Self = navarch_host::from_yaml(text).map_err(|error| error.to_string())?;
         if file
             .contexts
             .values()
@@ -139,11 +139,12 @@ mod tests {
 
     #[test]
     fn context_file_parses_known_keys_and_rejects_unknown_keys() {
-        let text = "server: a:1,b:2\ntoken_env: TOKEN\noutput: json\ntimeout: 5s\n";
+        let text =
+            "server: a:1,b:2\ntoken_env: TOKEN\noutput: json\ntimeout: 5s\ninsecure: 'true'\n";
         let file = ContextFile::parse(text).unwrap();
         assert_eq!(file.server.as_deref(), Some("a:1,b:2"));
         assert_eq!(file.token_env.as_deref(), Some("TOKEN"));
-        assert_eq!(file.output, Some(Format::Json));
+        assert_eq!((file.output, file.insecure), (Some(Format::Json), Some(true)));
         assert_eq!(ContextFile::parse(" \n").unwrap(), ContextFile::default());
         assert!(ContextFile::parse("servers: a:1").unwrap_err().contains("servers"));
     }

@@ -105,16 +105,8 @@ pub fn main(arguments: impl IntoIterator<Item = OsString>) -> ExitCode {
 }
 
 fn run_and_flush(arguments: &[OsString]) -> ExitCode {
-    /// Writes the last log lines, also after a panic.
-    struct Flush;
-
-    impl Drop for Flush {
-        fn drop(&mut self) {
-            log_queue::flush();
-        }
-    }
-
-    let _flush = Flush;
+    // Write the last log lines, also after a panic.
+    let _flush = std::mem::DropGuard::new((), |()| log_queue::flush());
     run_arguments(arguments)
 }
 

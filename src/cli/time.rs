@@ -37,10 +37,10 @@ impl FromStr for Time {
             "yesterday" => return Ok(Self::DaysAgo(1)),
             _ => {}
         }
-        if let Ok(ago) = duration::parse(words.strip_suffix(" ago").unwrap_or(&words)) {
+        if let Ok(ago) = duration::parse(words.trim_suffix(" ago")) {
             return Ok(Self::Ago(ago));
         }
-        let utc = words.strip_suffix(" UTC").unwrap_or(&words);
+        let utc = words.trim_suffix(" UTC");
         let mut forms = ["", "Z", "T00:00:00Z"].into_iter();
         let time = forms.find_map(|rest| format!("{utc}{rest}").parse::<jiff::Timestamp>().ok());
         let ms = time.and_then(|time| u64::try_from(time.as_millisecond()).ok());

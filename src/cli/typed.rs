@@ -1,6 +1,6 @@
 //! Makes every command accept names and keywords as people type or paste them.
 
-use std::{any::TypeId, convert::Infallible, ffi::OsStr};
+use std::{any::TypeId, ffi::OsStr};
 
 use clap::{
     Arg, Command,
@@ -42,7 +42,7 @@ fn forgiving_argument(argument: Arg) -> Arg {
     let is_keyword = LOWERCASE.contains(&id);
     argument.value_parser(move |text: &str| match typed::name(text) {
         // An empty value often means "all", which a stray character must not select.
-        "" => Ok::<_, Infallible>(text.to_owned()),
+        "" => Ok::<_, !>(text.to_owned()),
         name if is_keyword => Ok(typed::keyword(name)),
         name => Ok(name.to_owned()),
     })
@@ -85,7 +85,7 @@ pub(crate) fn percent(text: &str) -> Result<f64, String> {
 #[allow(clippy::unnecessary_wraps, reason = "clap's parsers return a result")]
 pub(crate) fn fault(text: &str) -> Result<String, String> {
     let word = typed::keyword(text);
-    let code = word.strip_prefix("xid").unwrap_or(&word).trim_start_matches(['-', ':']);
+    let code = word.trim_prefix("xid").trim_start_matches(['-', ':']);
     Ok(code
         .parse::<u32>()
         .map_or_else(|_| typed::name(text).to_owned(), |code| format!("xid-{code}")))

@@ -152,7 +152,7 @@ impl<'a> Call<'a> {
                 restored: self.inner.latest_restore.get(),
                 kind,
                 stale: self.options.stale,
-                timeout: Some(timeout).filter(|_| !self.method.streaming),
+                timeout: (!self.method.streaming).then_some(timeout),
                 servers: self.inner.picker.replicas().len(),
             };
             let request = metadata::request(&replica.address, self.method.path, &metadata);

@@ -7,7 +7,7 @@ use navarch_host::{FileLimit, Mutex};
 use rustls::{
     ClientConfig, DigitallySignedStruct, RootCertStore, SignatureScheme,
     client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
-    crypto::{CryptoProvider, ring, verify_tls12_signature, verify_tls13_signature},
+    crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature},
     pki_types::{CertificateDer, ServerName, UnixTime, pem::PemObject},
 };
 
@@ -61,7 +61,7 @@ impl ClientTls {
 }
 
 fn config(roots: Option<RootCertStore>) -> Result<Arc<ClientConfig>, ClientError> {
-    let provider = Arc::new(ring::default_provider());
+    let provider = navarch_host::crypto_provider();
     let builder = ClientConfig::builder_with_provider(Arc::clone(&provider))
         .with_safe_default_protocol_versions()?;
     let builder = match roots {

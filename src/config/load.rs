@@ -263,7 +263,7 @@ pub(crate) fn read_file_text(path: &Path, limit: u64) -> Result<String, ConfigEr
 
 /// Removes the byte order mark and the carriage returns that editors on Windows add.
 pub(crate) fn normalized(text: &str) -> String {
-    text.strip_prefix('\u{feff}').unwrap_or(text).replace("\r\n", "\n")
+    text.trim_prefix('\u{feff}').replace("\r\n", "\n")
 }
 
 /// Reads a configuration file without validating its contents.

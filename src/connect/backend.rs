@@ -1,5 +1,4 @@
 use std::{
-    convert::Infallible,
     pin::Pin,
     task::{Context, Poll},
 };
@@ -26,7 +25,7 @@ impl Backend {
     }
 
     /// Passes a request to the gRPC services unchanged.
-    pub(super) fn pass<B>(&self, request: Request<B>) -> RouteFuture<Infallible>
+    pub(super) fn pass<B>(&self, request: Request<B>) -> RouteFuture<!>
     where
         B: HttpBody<Data = Bytes> + Send + 'static,
         B::Error: Into<tonic::codegen::StdError>,

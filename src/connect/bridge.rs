@@ -1,4 +1,4 @@
-use std::{convert::Infallible, fmt, sync::Arc, time::Duration};
+use std::{fmt, sync::Arc, time::Duration};
 
 use axum::{Router, body::Body};
 use bytes::Bytes;
@@ -167,7 +167,7 @@ impl Bridge {
         async move {
             let inner = service_fn(move |request: Request<tonic::body::Body>| {
                 let backend = backend.clone();
-                async move { Ok::<_, Infallible>(backend.pass_streaming(request).await) }
+                async move { Ok::<_, !>(backend.pass_streaming(request).await) }
             });
             let mut service = GrpcWebLayer::new().layer(inner);
             let Ok(response) = service.call(Request::from_parts(parts, body)).await;

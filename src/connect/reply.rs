@@ -1,5 +1,4 @@
 use std::{
-    convert::Infallible,
     fmt,
     future::Future,
     pin::Pin,
@@ -30,7 +29,7 @@ pub struct Answer(Kind);
     reason = "the large variant is the hot path, where a box would add an allocation per call"
 )]
 enum Kind {
-    Direct(RouteFuture<Infallible>),
+    Direct(RouteFuture<!>),
     Bridged(BoxFuture<'static, Response<Body>>),
     Ready(Option<Box<Response<Body>>>),
 }
@@ -53,7 +52,7 @@ impl Answer {
 }
 
 impl Future for Answer {
-    type Output = Result<Response<Body>, Infallible>;
+    type Output = Result<Response<Body>, !>;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Self::Output> {
         match &mut self.0 {
@@ -70,8 +69,8 @@ impl fmt::Debug for Answer {
     }
 }
 
-impl From<RouteFuture<Infallible>> for Answer {
-    fn from(future: RouteFuture<Infallible>) -> Self {
+impl From<RouteFuture<!>> for Answer {
+    fn from(future: RouteFuture<!>) -> Self {
         Self(Kind::Direct(future))
     }
 }
@@ -170,7 +169,7 @@ mod tests {
             let counter = Arc::clone(&taken);
             let frames = stream::iter(0..chunks).map(move |_| {
                 counter.fetch_add(1, Ordering::Relaxed);
-                Ok::<_, Infallible>(Frame::data(Bytes::from_static(&[0; CHUNK])))
+                Ok::<_, !>(Frame::data(Bytes::from_static(&[0; CHUNK])))
             });
             let clock = Clock::fake(FakeClock::new(0));
             let answer = refuse(StreamBody::new(frames), clock, not_found(&Uri::from_static("/x")));

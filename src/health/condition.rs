@@ -1,7 +1,9 @@
-use cel::{Env, Program};
+use cel::{Env, IdedExpr};
 use navarch_config::Report;
 
-use super::{file::RuleText, patterns::Patterns, position, references, verdict::one_line};
+use super::{
+    file::RuleText, ordering, patterns::Patterns, position, references, verdict::one_line,
+};
 
 /// Maximum number of errors reported per condition. After a syntax error, the parser reports
 /// spurious follow-up errors.
@@ -9,7 +11,9 @@ const MAX_REPORTED_ERRORS: usize = 3;
 
 /// Returns the CEL environment for rules: the standard library, without optional values.
 pub(super) fn environment() -> Env {
-    Env::stdlib().with_optional_support(false)
+    let mut environment = Env::stdlib().with_optional_support(false);
+    ordering::declare(&mut environment);
+    environment
 }
 
 /// Compiles and validates a rule's condition. Errors are added to `report` with the rule's name and
@@ -19,7 +23,7 @@ pub(super) fn compile(
     report: &Report,
     rule: &RuleText,
     patterns: &mut Patterns,
-) -> Option<Program> {
+) -> Option<IdedExpr> {
     let refuse = |point: (usize, usize), message: &str| {
         let span = position::in_file(report, &rule.span, &rule.condition, point);
         let message = format!("rule `{}`: {}", rule.name, one_line(message));
@@ -42,5 +46,5 @@ pub(super) fn compile(
         let offset = offset.and_then(|(start, _)| usize::try_from(start).ok());
         refuse(position::of_character(&rule.condition, offset.unwrap_or(0)), message);
     }
-    refusals.is_empty().then_some(program)
+    refusals.is_empty().then(|| program.expression().clone())
 }

@@ -105,7 +105,7 @@ impl<'a> Estimate<'a> {
     }
 
     fn name(&self, name: &str) -> Estimated {
-        let plain = name.strip_prefix('.').unwrap_or(name);
+        let plain = name.trim_prefix('.');
         if plain == "event" {
             return (0, event());
         }

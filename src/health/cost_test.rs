@@ -102,6 +102,11 @@ fn health_rule_reports_an_error_when_comparing_a_nan_or_text_metric_but_not_infi
         // match.
         ("NaN", "event.metrics.m >= 95", (Degraded, 1)),
         ("nan", "event.metrics.m < 95", (Degraded, 1)),
+        ("NaN", "!(event.metrics.m <= 95)", (Degraded, 1)),
+        ("NaN", "95.0 > event.metrics.m + 1.0", (Degraded, 1)),
+        ("NaN", "[event.metrics.m].exists(m, m > 95)", (Degraded, 1)),
+        ("NaN", "{'a': [event.metrics.m > 95]}.a.all(hot, hot)", (Degraded, 1)),
+        ("NaN", "string(event.metrics.m > 95).contains('true')", (Degraded, 1)),
         ("hot", "event.metrics.m >= 95", (Degraded, 1)),
         ("NaN", "event.metrics.m == event.metrics.m", (Healthy, 0)),
         ("inf", "event.metrics.m >= 95", (Degraded, 0)),

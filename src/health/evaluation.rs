@@ -83,7 +83,7 @@ impl Evaluation {
         }
         let (mut evaluated, mut failed) = (false, rules.unusable);
         for rule in &rules.all {
-            match rule.program.execute(&context) {
+            match context.resolve(&rule.condition) {
                 Ok(Value::Bool(true)) if rule.shadow => self.note_shadowed(rule, event),
                 Ok(Value::Bool(true)) => return (rule.result, Some(&rule.name)),
                 Ok(Value::Bool(false)) => evaluated |= !rule.shadow,

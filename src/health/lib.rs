@@ -40,6 +40,7 @@ mod health_evaluator;
 mod history;
 mod history_query;
 mod observations;
+mod ordering;
 mod patterns;
 mod policy;
 mod position;

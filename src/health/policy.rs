@@ -11,6 +11,7 @@ use super::{
     file::{self, RuleText},
     history::ReportContext,
     history_query::HistoryQueries,
+    ordering,
     patterns::Patterns,
     report_evaluation::ReportEvaluation,
     rule::{Rule, Rules},
@@ -100,10 +101,11 @@ impl Policy {
         queries.declare(&mut environment);
         let mut patterns = Patterns::default();
         let rules = file.rules.iter().filter_map(|rule| {
-            let program = condition::compile(&environment, &report, rule, &mut patterns)?;
-            let cost_ns = cost::of(program.expression());
+            let mut condition = condition::compile(&environment, &report, rule, &mut patterns)?;
+            let cost_ns = cost::of(&condition);
+            ordering::replace_operators(&mut condition);
             let (name, result, shadow) = (rule.name.clone(), rule.result, rule.shadow);
-            Some(Rule { name, program, result, shadow, cost_ns })
+            Some(Rule { name, condition, result, shadow, cost_ns })
         });
         let rules: Vec<Rule> = rules.collect();
         check_cost(&report, &rules, &file.rules);

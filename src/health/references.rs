@@ -177,7 +177,7 @@ impl<'a> Checker<'a> {
     }
 
     fn name(&mut self, id: u64, name: &str) {
-        let plain = name.strip_prefix('.').unwrap_or(name);
+        let plain = name.trim_prefix('.');
         let known = plain == "event"
             || plain.starts_with('@')
             || TYPES.contains(&plain)

@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use cel::{Env, Program};
+use cel::{Env, IdedExpr};
 use navarch_proto::api::HealthStatus;
 
 use super::{history_query::HistoryQuery, patterns::Patterns, xid::XidActions};
@@ -8,7 +8,7 @@ use super::{history_query::HistoryQuery, patterns::Patterns, xid::XidActions};
 /// A compiled rule.
 pub(super) struct Rule {
     pub(super) name: String,
-    pub(super) program: Program,
+    pub(super) condition: IdedExpr,
     pub(super) result: HealthStatus,
     /// Whether this is a shadow rule, which never affects the result.
     pub(super) shadow: bool,

@@ -8,8 +8,10 @@
 //! | `supervise` | noticing a task or thread that panics |
 //! | `log_queue` | writing log lines without blocking |
 //! | [`Network`] | listening and connecting |
+//! | `crypto_provider` | the cryptography of TLS |
 //! | [`Environment`] | reading environment variables, which may be secrets |
 //! | `FileLimit` | reading files that a user names, up to a size limit |
+//! | `from_yaml` | reading the YAML of such a file into a serde type |
 //! | [`guarded`] | calling plugin code, which may panic or hang |
 //! | [`run_program`] | running subprocesses with time and output limits |
 //! | [`planted`] | deliberate bugs in test builds |
@@ -21,6 +23,7 @@
 
 mod client_kind;
 mod clock;
+mod crypto;
 mod deep_stack;
 mod environment;
 mod fake_clock;
@@ -42,6 +45,7 @@ mod shared_rng;
 mod spawner;
 mod supervisor;
 mod unvectored;
+mod yaml;
 
 pub use clock::{Clock, Elapsed};
 pub use deep_stack::with_deep_stack;
@@ -60,6 +64,7 @@ pub use unvectored::Unvectored;
 #[doc(hidden)]
 pub use self::{
     client_kind::ClientKind,
+    crypto::{crypto_provider, install_crypto_provider},
     environment::TOKEN_VARIABLES,
     file_limit::FileLimit,
     hex::hex,
@@ -69,6 +74,7 @@ pub use self::{
     plain_text::plain_text,
     program::run_observed_program,
     supervisor::{TaskPanic, supervise},
+    yaml::{from_yaml, from_yaml_documents},
 };
 
 #[allow(deprecated, reason = "re-exports of deprecated aliases")]

@@ -1,5 +1,4 @@
 use std::{
-    convert::Infallible,
     future::Future,
     io,
     panic::{self, AssertUnwindSafe},
@@ -125,7 +124,7 @@ impl From<JoinHandle<()>> for TaskHandle {
 pub struct SystemSpawner {
     handle: runtime::Handle,
     /// Dropping this sender shuts down the spawner's dedicated runtime.
-    _alive: Option<oneshot::Sender<Infallible>>,
+    _alive: Option<oneshot::Sender<!>>,
 }
 
 impl SystemSpawner {
@@ -164,7 +163,7 @@ impl SystemSpawner {
     /// Returns a spawner that owns the runtime `owned` and shuts it down on drop.
     fn owning(&self, name: &str, owned: Runtime) -> io::Result<Arc<dyn Spawner>> {
         let handle = owned.handle().clone();
-        let (alive, ended) = oneshot::channel::<Infallible>();
+        let (alive, ended) = oneshot::channel::<!>();
         let body = move || {
             // Run the runtime until the spawner is dropped, which closes the channel.
             let _ = owned.block_on(ended);

@@ -53,7 +53,7 @@ impl signature::Verifier<Vec<u8>> for Key {
         let result = match (self.algorithm, self.key.kind()) {
             (Algorithm::RS256, DecodingKeyKind::RsaModulusExponent { n, e }) => {
                 // Some libraries prefix an RSA key's modulus with a zero byte (RFC 7518, 6.3.1.1).
-                let key = RsaPublicKeyComponents { n: n.strip_prefix(&[0]).unwrap_or(n), e };
+                let key = RsaPublicKeyComponents { n: n.trim_prefix(&[0]), e };
                 key.verify(&ring_signature::RSA_PKCS1_2048_8192_SHA256, message, signed)
             }
             (Algorithm::ES256, DecodingKeyKind::SecretOrDer(key)) => {

@@ -14,12 +14,11 @@ pub use self::exchange::{
     ANSWER_LIMIT, Reply, TransportError, exchange, exchange_up_to, quote, quote_up_to,
 };
 
-use std::{error::Error, sync::Arc};
+use std::error::Error;
 
 use reqwest::{Client, ClientBuilder, Proxy, Response, redirect};
 use rustls::{
     ClientConfig, RootCertStore,
-    crypto::ring,
     pki_types::{CertificateDer, PrivateKeyDer},
 };
 
@@ -78,10 +77,9 @@ pub fn client_through(caller: &str, trust: Trust, proxy: &str) -> Result<Client,
 }
 
 fn finish(builder: ClientBuilder, trust: Trust) -> Result<Client, String> {
-    // With the system's CAs, reqwest uses the process-wide crypto provider. If one is already
-    // installed, this call fails and keeps it.
+    // With the system's CAs, reqwest uses the process-wide crypto provider.
     if matches!(trust, Trust::System | Trust::SystemMutual(_)) {
-        let _ = ring::default_provider().install_default();
+        navarch_host::install_crypto_provider();
     }
     let builder = match trust {
         Trust::Pinned(fingerprint) => builder.tls_backend_preconfigured(pinned::tls(fingerprint)?),
@@ -107,7 +105,7 @@ fn builder(caller: &str) -> ClientBuilder {
 }
 
 fn tls(ca_roots: RootCertStore, identity: Option<Identity>) -> Result<ClientConfig, String> {
-    let config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+    let config = ClientConfig::builder_with_provider(navarch_host::crypto_provider())
         .with_safe_default_protocol_versions()
         .map_err(|error| error.to_string())?
         .with_root_certificates(ca_roots);

@@ -17,7 +17,7 @@ struct Pinned {
 }
 
 pub(super) fn tls(fingerprint: String) -> Result<ClientConfig, String> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = navarch_host::crypto_provider();
     let verifier = Pinned { fingerprint, algorithms: provider.signature_verification_algorithms };
     let builder = ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
@@ -83,7 +83,9 @@ mod tests {
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let certificate = params.self_signed(&key).unwrap().der().clone();
         let right = hex(ring::digest::digest(&ring::digest::SHA256, &certificate).as_ref());
-        let server = ServerConfig::builder()
+        let server = ServerConfig::builder_with_provider(navarch_host::crypto_provider())
+            .with_safe_default_protocol_versions()
+            .unwrap()
             .with_no_client_auth()
             .with_single_cert(vec![certificate], PrivateKeyDer::Pkcs8(key.serialize_der().into()));
         let server = TlsAcceptor::from(Arc::new(server.unwrap()));

@@ -110,7 +110,7 @@ impl Signal {
             Some((name, seconds)) => (name, seconds.parse().ok()?),
             None => (value, Self::DEFAULT_LEAD_SECONDS),
         };
-        let name = name.strip_prefix("SIG").unwrap_or(name);
+        let name = name.trim_prefix("SIG");
         let name = Self::NAMES.into_iter().find(|known| *known == name)?;
         Some(Self { name, is_for_script, lead_ms: u64::from(seconds) * 1_000 })
     }

@@ -163,9 +163,8 @@ impl FleetStore {
         }
         // Caller details are omitted at feature level 0, because older releases would drop the
         // unknown fields.
-        let caller = Some(caller)
-            .filter(|_| self.view().fleet.supports(Feature::AuditLog))
-            .unwrap_or_default();
+        let has_audit_log = self.view().fleet.supports(Feature::AuditLog);
+        let caller = if has_audit_log { caller } else { Caller::default() };
         let envelope = Envelope {
             format: navarch_fleet::ENVELOPE_FORMAT,
             log_time_ms: now_ms,

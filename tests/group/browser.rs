@@ -7,7 +7,7 @@ use crate::group::{LIMIT, Turn, group};
 /// Returns an HTTP client for plaintext connections.
 pub(crate) fn browser() -> reqwest::Client {
     // `reqwest` needs a crypto provider even without TLS. Only the first call installs it.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    navarch_host::install_crypto_provider();
     reqwest::Client::new()
 }
 

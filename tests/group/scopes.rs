@@ -58,7 +58,7 @@ async fn fleet(turn: &Turn) -> (Group, tempfile::TempDir) {
 
 fn client() -> Client {
     // `reqwest` needs a crypto provider even without TLS. Only the first call installs it.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    navarch_host::install_crypto_provider();
     Client::new()
 }
 

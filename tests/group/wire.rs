@@ -89,8 +89,7 @@ async fn every_replica_returns_documented_errors_and_honors_deadlines() {
     let register = api::RegisterNodeRequest { node_id: "wire".to_owned(), ..Default::default() };
     let client = group.client().unwrap();
     client.call::<RegisterNode>(register, &CallOptions::default()).await.unwrap();
-    // Installing the TLS crypto provider fails harmlessly if another test has already done so.
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    navarch_host::install_crypto_provider();
     let http = Client::new();
     for address in group.addresses() {
         for case in cases() {

@@ -55,7 +55,7 @@ impl Invariant for HealthyKept {
 fn ends(evidence: &Evidence) -> BTreeMap<&str, Vec<(u64, String)>> {
     let mut ends: BTreeMap<&str, Vec<(u64, String)>> = BTreeMap::new();
     for event in evidence.journal().iter().filter(|event| event.kind == "node-lost") {
-        let node = event.subject.strip_prefix("node/").unwrap_or(&event.subject);
+        let node = event.subject.trim_prefix("node/");
         let at_ms = event.time.as_ref().map_or(0, to_unix_ms);
         ends.entry(node).or_default().push((at_ms, format!("node {node} was declared lost")));
     }

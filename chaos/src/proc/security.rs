@@ -43,8 +43,7 @@ impl Security {
 
     /// Returns a builder of HTTPS clients that trust the group's CA.
     pub(crate) fn https(&self) -> Result<reqwest::ClientBuilder, ChaosError> {
-        // Installing the rustls crypto provider fails only if one is already installed.
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        navarch_host::install_crypto_provider();
         let pem = fs::read(self.ca_file()).map_err(ChaosError::system("read the CA"))?;
         let ca = reqwest::Certificate::from_pem(&pem);
         let ca = ca.map_err(|error| ChaosError::tool("ca.pem", error))?;

@@ -125,7 +125,7 @@ impl Scenario {
     ///
     /// Returns a message if the scenario is invalid.
     pub fn parse(text: &str) -> Result<Self, String> {
-        let scenario: Self = serde_saphyr::from_str(text).map_err(|error| error.to_string())?;
+        let scenario: Self = navarch_host::from_yaml(text).map_err(|error| error.to_string())?;
         scenario.check()?;
         Ok(scenario)
     }

@@ -53,7 +53,7 @@ impl RevocationCheck<'_> {
     /// Repeatedly creates a token, revokes it and tries to write with it, until the future is
     /// dropped.
     pub(super) async fn run(self) {
-        for number in 0_u32.. {
+        for number in 0..u32::MAX {
             self.judge.host.clock.sleep(PAUSE).await;
             // If creating or revoking the token fails, the next iteration tries again with a new
             // token.

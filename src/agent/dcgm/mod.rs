@@ -142,9 +142,7 @@ async fn run_dcgmi(shared: &Shared, program: &Path, arguments: &[&str]) -> Resul
     let mut command = Command::new(program);
     command.args(arguments).stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::piped());
     match run_program(&shared.clock, command, CALL_TIMEOUT, MAX_RESPONSE_BYTES).await {
-        Ok(Ok(ended)) if ended.status.success() => {
-            Ok(String::from_utf8_lossy(&ended.output).into_owned())
-        }
+        Ok(Ok(ended)) if ended.status.success() => Ok(String::from_utf8_lossy_owned(ended.output)),
         Ok(Ok(ended)) => {
             let stdout_text = String::from_utf8_lossy(&ended.output).trim().to_owned();
             Err(format!("{}: {stdout_text}", ended.status))
@@ -180,7 +178,7 @@ fn incidents(text: &str) -> Result<Vec<Incident>, String> {
 fn links_up(text: &str) -> Option<BTreeSet<GpuItem>> {
     let mut up: Option<BTreeSet<GpuItem>> = None;
     for (heading, states) in text.lines().zip(text.lines().skip(1)) {
-        let id = heading.trim().strip_prefix("gpuId ").and_then(|id| id.strip_suffix(':'));
+        let id = heading.trim().strip_circumfix("gpuId ", ':');
         let Some(gpu) = id.and_then(|id| id.parse().ok()) else { continue };
         let links = (0..).zip(states.split_whitespace()).filter(|(_, state)| *state == "U");
         up.get_or_insert_default().extend(links.map(|(number, _)| GpuItem { gpu, number }));

@@ -5,6 +5,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use digest_io::IoWrapper;
 use navarch_proto::api::EvidenceRequest;
 use sha2::{Digest as _, Sha256};
 
@@ -88,9 +89,9 @@ impl Archive {
         let _ = (fs::remove_file(partial), fs::remove_dir_all(self.work_dir()));
         packed?;
         File::open(&self.directory)?.sync_all()?;
-        let mut hasher = Sha256::new();
+        let mut hasher = IoWrapper(Sha256::new());
         io::copy(&mut File::open(self.path())?, &mut hasher)?;
-        Ok(navarch_host::hex(&hasher.finalize()))
+        Ok(navarch_host::hex(&hasher.0.finalize()))
     }
 
     fn pack(&self, target: &Path) -> io::Result<()> {

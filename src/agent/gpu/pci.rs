@@ -17,7 +17,7 @@ impl FromStr for PciAddress {
     type Err = ();
 
     fn from_str(text: &str) -> Result<Self, ()> {
-        let text = text.strip_prefix("PCI:").unwrap_or(text);
+        let text = text.trim_prefix("PCI:");
         let mut parts = text.split(':');
         let (domain, bus, device) = (parts.next(), parts.next(), parts.next());
         let device = device.and_then(|text| text.split('.').next());

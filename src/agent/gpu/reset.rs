@@ -64,5 +64,5 @@ fn enter(files: &DriverFiles, paths: [&PathBuf; 2]) -> io::Result<[PathBuf; 2]> 
             files.root.display()
         ))
     })?;
-    Ok(paths.map(|path| Path::new("/").join(path.strip_prefix(&files.root).unwrap_or(path))))
+    Ok(paths.map(|path| Path::new("/").join(path.trim_prefix(&files.root))))
 }

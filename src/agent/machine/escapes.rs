@@ -17,14 +17,14 @@ pub(super) fn strip(text: &str) -> String {
 }
 
 fn after_sequence(text: &str) -> &str {
-    let body = text.strip_prefix(ESCAPE).unwrap_or(text);
+    let body = text.trim_prefix(ESCAPE);
     if let Some(parameters) = body.strip_prefix(['[', CONTROL_SEQUENCE]) {
         after_final(parameters, '?')
     } else if let Some(string) = body.strip_prefix([']', 'P', 'X', '^', '_']) {
         // The string terminator `ESC \` is left in place here, and is later removed as a separate
         // escape sequence.
         let end = string.trim_start_matches(|one| ![BELL, STRING_END, ESCAPE, '\n'].contains(&one));
-        end.strip_prefix([BELL, STRING_END]).unwrap_or(end)
+        end.trim_prefix([BELL, STRING_END])
     } else {
         after_final(body, '/')
     }

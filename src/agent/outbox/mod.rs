@@ -49,15 +49,6 @@ const MAX_PENDING_BATCHES: usize = 256;
 /// Interval at which queue changes are saved to disk when no new events arrive.
 const SAVE_EVERY: Duration = Duration::from_secs(1);
 
-/// A drop guard that records that the writer thread has exited, even by panic.
-struct ExitGuard(Arc<Waiting>);
-
-impl Drop for ExitGuard {
-    fn drop(&mut self) {
-        self.0.end();
-    }
-}
-
 /// The queue of health events that the control plane has not acknowledged yet.
 pub(super) struct Outbox {
     waiting: Arc<Waiting>,
@@ -94,7 +85,8 @@ impl Outbox {
             return Ok(Self { waiting, backend, sent: AtomicU64::new(0) });
         }
         let (sender, batches) = sync_channel(MAX_PENDING_BATCHES);
-        let ending = ExitGuard(Arc::clone(&waiting));
+        // Record that the writer thread has exited, even by panic.
+        let ending = std::mem::DropGuard::new(Arc::clone(&waiting), |waiting| waiting.end());
         let body = move || {
             write(&mut writer, &batches);
             drop(ending);

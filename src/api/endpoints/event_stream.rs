@@ -1,6 +1,6 @@
 //! Serves the event log at `GET /v1/events` as server-sent events (WHATWG HTML, section 9.2).
 
-use std::{convert::Infallible, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use axum::{
     Router,
@@ -107,7 +107,7 @@ async fn open(events: &Events, headers: &HeaderMap, params: StreamParams) -> Res
     let descriptor = events.descriptor.clone();
     let encoded = watched.map(move |event| text(event, &descriptor));
     let clock = events.api.clock().clone();
-    Ok(Body::from_stream(with_keep_alive(encoded, clock).map(Ok::<_, Infallible>)))
+    Ok(Body::from_stream(with_keep_alive(encoded, clock).map(Ok::<_, !>)))
 }
 
 /// Encodes a fleet event as a server-sent event. An error becomes a final `error` event.

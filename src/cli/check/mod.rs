@@ -65,7 +65,7 @@ pub(crate) enum CheckCommand {
 /// Parses a check ID such as `check-3`. Also accepts the bare number, as shown in JSON output.
 fn parse_id(text: &str) -> Result<u64, String> {
     let text = typed::keyword(text);
-    let number = text.strip_prefix("check-").unwrap_or(&text).parse();
+    let number = text.trim_prefix("check-").parse();
     number.map_err(|_| "use an ID from `navarch check list`, such as check-3".to_owned())
 }
 

@@ -1,4 +1,4 @@
-use std::{convert::Infallible, future, path::Path, process, time::Duration};
+use std::{future, path::Path, process, time::Duration};
 
 use navarch_config::Yaml;
 use tokio_util::sync::CancellationToken;
@@ -59,7 +59,7 @@ impl TemporaryGroup {
     }
 
     /// Prints process exits and restarts until the future is dropped.
-    pub(crate) async fn watch(&mut self) -> Infallible {
+    pub(crate) async fn watch(&mut self) -> ! {
         while let Some(event) = self.group.event().await {
             message(&event_line(&event));
         }

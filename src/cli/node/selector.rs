@@ -203,7 +203,7 @@ fn requirement(text: &str) -> Option<Requirement> {
         // separated by a comma.
         let is_misread = value.starts_with(['=', '~', '!'])
             || (value.contains('=') && value.contains([' ', ';', '&', '(']));
-        (negated.unwrap_or(key), vec![Some(value).filter(|_| !is_misread)?], negated.is_some())
+        (negated.unwrap_or(key), vec![(!is_misread).then_some(value)?], negated.is_some())
     } else if let Some((head, set)) = text.split_once('(') {
         let (key, operator) = head.trim_end().rsplit_once(char::is_whitespace)?;
         let set = set
@@ -212,7 +212,7 @@ fn requirement(text: &str) -> Option<Requirement> {
         let operator = Some(operator).filter(|word| matches!(*word, "in" | "notin"))?;
         (key, set.split(',').map(str::trim).collect(), operator == "notin")
     } else {
-        (text.strip_prefix('!').unwrap_or(text), Vec::new(), text.starts_with('!'))
+        (text.trim_prefix('!'), Vec::new(), text.starts_with('!'))
     };
     let (key, values) = (key.trim().to_owned(), values.into_iter().map(str::to_owned).collect());
     let is_syntax = |letter: char| letter.is_whitespace() || "!()<>~".contains(letter);

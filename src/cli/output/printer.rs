@@ -186,7 +186,7 @@ impl Printer {
         if self.format != Format::Json {
             return self.text(&navarch_host::plain_text(yaml));
         }
-        let value = serde_saphyr::from_str::<Value>(yaml).map_err(|error| {
+        let value = navarch_host::from_yaml::<Value>(yaml).map_err(|error| {
             Failure::refused(format!("cannot convert the file to JSON: {error}"))
         })?;
         self.value(&value)

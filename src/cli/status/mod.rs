@@ -85,7 +85,7 @@ async fn fetch_once(
     client: &Client,
     options: &CallOptions,
     invocation: &Invocation,
-) -> Result<Overview, (Failure, Option<Overview>)> {
+) -> Result<Overview, (Failure, Option<Box<Overview>>)> {
     let mut stale = pin!(maybe_done(fetch_stale(client, options, invocation.clock.clone())));
     let mut fresh = pin!(fetch_with_leader(client, options, invocation));
     let fresh = tokio::select! {
@@ -95,7 +95,7 @@ async fn fetch_once(
     match fresh {
         Err(failure) if failure.is_transient() => {
             stale.as_mut().await;
-            Err((failure, stale.take_output().and_then(Result::ok)))
+            Err((failure, stale.take_output().and_then(Result::ok).map(Box::new)))
         }
         fresh => fresh.map_err(|failure| (failure, None)),
     }

@@ -18,7 +18,7 @@ pub(crate) fn read(provider: &Section<'_>, key: &str, prices: &mut Options) {
         if !text.parse().is_ok_and(|price: f64| price.is_finite() && price > 0.0) {
             section.problem(name, format!("`{text}`: expected US dollars per hour, such as 12.5"));
         }
-        prices.insert(key.strip_prefix("prices.").unwrap_or(&key).to_owned(), text);
+        prices.insert(key.trim_prefix("prices.").to_owned(), text);
     };
     for entry in types.entries() {
         let name = entry.key.as_str();

@@ -72,7 +72,7 @@ fn parts(template: &str) -> Result<Vec<Part<'_>>, TemplateError> {
         parts.extend(part);
         let left = left.trim_start();
         trims = left.starts_with("-}}");
-        let Some(left) = left.strip_prefix('-').unwrap_or(left).strip_prefix("}}") else {
+        let Some(left) = left.trim_prefix('-').strip_prefix("}}") else {
             return Err(fail(unknown_action()));
         };
         at = template.len() - left.len();

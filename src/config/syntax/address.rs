@@ -18,7 +18,7 @@ impl Address {
         let port = port.parse::<u16>().map_err(|_| {
             format!("`{text}` is not an address: the port `{port}` is not a number from 0 to 65535")
         })?;
-        let bare = host.strip_prefix('[').and_then(|rest| rest.strip_suffix(']'));
+        let bare = host.strip_circumfix('[', ']');
         let host = match bare {
             Some(ip) => {
                 ip.parse::<std::net::Ipv6Addr>().map_err(|_| shape())?;

@@ -116,6 +116,7 @@ fn options() -> Options {
         },
         duplicate_keys: DuplicateKeyPolicy::PassThrough,
         non_finite_float_policy: NonFiniteFloatPolicy::PassThrough,
+        reject_tagged_field_names: false,
         with_snippet: false,
     }
 }
@@ -222,6 +223,10 @@ impl<'de> Visitor<'de> for RawVisitor {
         Ok(RawValue::Plain(Kind::Whole(value)))
     }
 
+    fn visit_u128<E>(self, value: u128) -> Result<RawValue, E> {
+        Ok(RawValue::Plain(i128::try_from(value).map_or(Kind::Number(value as f64), Kind::Whole)))
+    }
+
     fn visit_f64<E>(self, value: f64) -> Result<RawValue, E> {
         Ok(RawValue::Plain(Kind::Number(value)))
     }
@@ -274,7 +279,7 @@ mod tests {
 
     #[test]
     fn yaml_scalars_keep_original_spelling_and_span() {
-        let text = "a: 1.10\nbb:  yes # why\nc: \"5\"\nd: 0x10\ne: ~\nf: ü\ng: 007\n";
+        let text = "a: 1.10\nbb:  yes # why\nc: \"5\"\nd: 0x10\ne: ~\nf: ü\ng: 007\nh: 0x1ffffffffffffffff\n";
         let (node, report) = tree(text);
         let actual: Vec<_> = entries(&node)
             .iter()
@@ -298,6 +303,7 @@ mod tests {
                 "e=Null",
                 "f=ü:ü:Text",
                 "g=007:007:Number(7.0)",
+                "h=0x1ffffffffffffffff:0x1ffffffffffffffff:Whole(36893488147419103231)",
             ]
         );
         assert_eq!(report.slice(&entries(&node)[1].key_span), "bb");

@@ -48,7 +48,7 @@ pub enum DurationError {
 /// Returns a [`DurationError`] if the text is malformed or out of range.
 pub fn parse_duration(text: &str) -> Result<Duration, DurationError> {
     let owned = || excerpt(text);
-    let unsigned = text.strip_prefix('+').unwrap_or(text);
+    let unsigned = text.trim_prefix('+');
     if let Some(rest) = unsigned.strip_prefix('-') {
         return match nanoseconds(rest) {
             Some(_) => Err(DurationError::Negative(owned())),

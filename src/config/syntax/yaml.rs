@@ -154,7 +154,7 @@ impl Yaml {
                     let mut inner = String::new();
                     item.write_value(indent, &mut inner);
                     // A nested block starts on the same line as its dash.
-                    let inner = inner.strip_prefix('\n').unwrap_or(&inner).trim_start();
+                    let inner = inner.trim_prefix('\n').trim_start();
                     let _ = write!(text, "{margin}- {inner}");
                 }
             }

@@ -6,7 +6,6 @@ use std::{
 use navarch_host::{FileLimit, Mutex};
 use tokio_rustls::rustls::{
     ServerConfig,
-    crypto::ring,
     pki_types::{
         CertificateDer, PrivateKeyDer,
         pem::{Error as PemError, PemObject as _},
@@ -74,7 +73,7 @@ impl PublicCertificate {
     /// Fails if the crypto provider supports none of the default TLS versions.
     pub fn server_config(self: &Arc<Self>) -> Result<Arc<ServerConfig>, TlsError> {
         let unusable = |source| TlsError::Unusable { path: self.certificate.clone(), source };
-        let mut config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        let mut config = ServerConfig::builder_with_provider(navarch_host::crypto_provider())
             .with_safe_default_protocol_versions()
             .map_err(unusable)?
             .with_no_client_auth()
@@ -106,7 +105,7 @@ fn read(certificate: &Path, key: &Path) -> Result<Loaded, TlsError> {
         return Err(TlsError::Empty { path: certificate.to_owned() });
     }
     let secret = PrivateKeyDer::from_pem_slice(&key_pem).map_err(file("a private key", key))?;
-    let certified = CertifiedKey::from_der(chain, secret, &ring::default_provider())
+    let certified = CertifiedKey::from_der(chain, secret, &navarch_host::crypto_provider())
         .map_err(|source| TlsError::Unusable { path: certificate.to_owned(), source })?;
     let mut hasher = blake3::Hasher::new();
     hasher.update(blake3::hash(&chain_pem).as_bytes()).update(&key_pem);

@@ -1,4 +1,4 @@
-use std::{convert::Infallible, net::SocketAddr};
+use std::net::SocketAddr;
 
 use axum::{
     extract::FromRequestParts,
@@ -21,9 +21,9 @@ use crate::{
 pub(super) struct Peer(pub(super) SocketAddr);
 
 impl<S: Sync> FromRequestParts<S> for RequestInfo {
-    type Rejection = Infallible;
+    type Rejection = !;
 
-    async fn from_request_parts(parts: &mut Parts, _state: &S) -> Result<Self, Infallible> {
+    async fn from_request_parts(parts: &mut Parts, _state: &S) -> Result<Self, !> {
         let agent = text(&parts.headers, header::USER_AGENT.as_str()).unwrap_or_default();
         let peer = parts.extensions.get::<Peer>();
         let peer = peer.map(|peer| peer.0.to_string()).unwrap_or_default();

@@ -28,7 +28,7 @@ impl FromStr for IncidentId {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        text.strip_prefix("inc-").unwrap_or(text).parse().map(Self).map_err(|_| {
+        text.trim_prefix("inc-").parse().map(Self).map_err(|_| {
             format!("{text:?} is not an incident ID such as inc-17; see `navarch incident list`")
         })
     }

@@ -77,7 +77,7 @@ impl FleetState {
 fn normalized(name: &str) -> String {
     match name.parse::<IpAddr>() {
         Ok(address) => address.to_canonical().to_string(),
-        Err(_) => name.strip_suffix('.').unwrap_or(name).to_ascii_lowercase(),
+        Err(_) => name.trim_suffix('.').to_ascii_lowercase(),
     }
 }
 

@@ -26,7 +26,7 @@ impl FromStr for OperationId {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let number = text.strip_prefix("op-").unwrap_or(text);
+        let number = text.trim_prefix("op-");
         number.parse().map(Self).map_err(|_| {
             format!("{text:?} is not an operation id such as op-17; see `navarch operation list`")
         })

@@ -53,7 +53,7 @@ impl FleetState {
             (Some((drain, reason)), _) => {
                 let is_extended =
                     drain.drained && node.administrative_reason.starts_with(&**reason);
-                (SchedulingState::Draining(drain), Some(reason).filter(|_| !is_extended))
+                (SchedulingState::Draining(drain), (!is_extended).then_some(reason))
             }
             (None, Some(hold)) => (SchedulingState::Cordoned, Some(&hold.reason)),
             (None, None) if node.spare_since.is_some() => (SchedulingState::Cordoned, None),

@@ -85,7 +85,7 @@ pub fn version_matches(patterns: &str, text: &str) -> bool {
     patterns.split(',').map(str::trim).any(|pattern| {
         let Some((head, tail)) = pattern.split_once('*') else { return pattern == text };
         let (middle, last) = tail.rsplit_once('*').unwrap_or(("", tail));
-        let inner = text.strip_prefix(head).and_then(|rest| rest.strip_suffix(last));
+        let inner = text.strip_circumfix(head, last);
         let after = |rest: &'_ str, part: &str| rest.find(part).map(|at| at + part.len());
         inner.is_some_and(|inner| {
             middle

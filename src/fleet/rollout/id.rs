@@ -16,7 +16,7 @@ impl FromStr for RolloutId {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let number = text.strip_prefix("ro-").unwrap_or(text);
+        let number = text.trim_prefix("ro-");
         number.parse().map(Self).map_err(|_| {
             format!("{text:?} is not a rollout id such as ro-3; see `navarch rollout list --all`")
         })

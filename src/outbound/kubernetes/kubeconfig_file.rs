@@ -74,7 +74,7 @@ impl File {
     /// documents, the first that has an entry wins. The error follows the file's name in a message.
     pub(super) fn select(bytes: &[u8], name: &str) -> Result<(Context, Cluster, User), String> {
         // The parser's error is dropped, because it may quote a line that contains a token.
-        let files = serde_saphyr::from_multiple::<Self>(&decoded(bytes)).ok();
+        let files = navarch_host::from_yaml_documents::<Self>(&decoded(bytes)).ok();
         let files = files.filter(|files| files.iter().any(|file| file.contexts.is_some()));
         let mut files = files.ok_or("is not a valid kubeconfig")?;
         let current = files.iter_mut().find_map(|file| file.current_context.take());
@@ -103,12 +103,9 @@ fn find<T: Default>(
 
 /// Decodes UTF-8, or the UTF-16 that a redirection in Windows PowerShell writes.
 fn decoded(bytes: &[u8]) -> String {
-    let utf16 = |units: &[u8], unit: fn([u8; 2]) -> u16| {
-        String::from_utf16_lossy(&units.as_chunks().0.iter().copied().map(unit).collect::<Vec<_>>())
-    };
     match bytes {
-        [0xff, 0xfe, units @ ..] => utf16(units, u16::from_le_bytes),
-        [0xfe, 0xff, units @ ..] => utf16(units, u16::from_be_bytes),
+        [0xff, 0xfe, units @ ..] => String::from_utf16le_lossy(units),
+        [0xfe, 0xff, units @ ..] => String::from_utf16be_lossy(units),
         _ => String::from_utf8_lossy(bytes).trim_start_matches('\u{feff}').to_owned(),
     }
 }

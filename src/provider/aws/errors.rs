@@ -96,21 +96,15 @@ fn clock_note(reply: &Reply, now_ms: u64) -> String {
 fn code_and_message(body: &[u8]) -> (String, String) {
     let text = String::from_utf8_lossy(body);
     let mut reader = Reader::from_str(&text);
-    let (mut code, mut message, mut within) = (String::new(), String::new(), Vec::new());
+    let (mut code, mut message, mut within) = (String::new(), String::new(), String::new());
     loop {
         match reader.read_event() {
-            Ok(Event::Start(start)) => within = start.local_name().as_ref().to_vec(),
+            Ok(Event::Start(start)) => within = start.local_name().as_ref().to_owned(),
             Ok(Event::End(_)) => within.clear(),
-            Ok(Event::Text(text)) => {
-                let text = text.decode().unwrap_or_default();
-                match within.as_slice() {
-                    b"Code" if code.is_empty() => code = text.into_owned(),
-                    b"Message" => message.push_str(&text),
-                    _ => {}
-                }
-            }
-            Ok(Event::GeneralRef(name)) if within == b"Message" => {
-                let reference = format!("&{};", name.decode().unwrap_or_default());
+            Ok(Event::Text(text)) if within == "Code" && code.is_empty() => code.push_str(&text),
+            Ok(Event::Text(text)) if within == "Message" => message.push_str(&text),
+            Ok(Event::GeneralRef(name)) if within == "Message" => {
+                let reference = format!("&{};", &*name);
                 message.push_str(unescape(&reference).as_deref().unwrap_or(&reference));
             }
             Ok(Event::Eof) | Err(_) => return (code, message),

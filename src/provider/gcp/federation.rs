@@ -88,7 +88,7 @@ impl Federation {
 
     fn build(&self) -> Result<AccessTokenCredentials, String> {
         // The auth library needs a process-wide crypto provider. If one is installed, it is kept.
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        navarch_host::install_crypto_provider();
         let file = self.file.clone();
         let built = match self.file["type"].as_str() {
             Some("external_account") => external_account::Builder::new(file)

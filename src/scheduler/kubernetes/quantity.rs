@@ -19,7 +19,7 @@ pub(super) fn resources<'de, D: Deserializer<'de>>(from: D) -> Result<Resources,
 
 /// Returns a quantity times 10 to the power of `scale`, rounded up as the scheduler does.
 fn parse(text: &str, scale: i32) -> Option<u64> {
-    let text = text.strip_prefix('+').unwrap_or(text);
+    let text = text.trim_prefix('+');
     let end = text.find(|one: char| !one.is_ascii_digit() && one != '.').unwrap_or(text.len());
     let (number, suffix) = text.split_at(end);
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));

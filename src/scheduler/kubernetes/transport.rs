@@ -39,7 +39,7 @@ impl Transport {
     pub(super) fn new(settings: Settings, clock: Clock, timeout: Duration) -> Result<Self, String> {
         let Settings { mut config, token, .. } = settings;
         // `kube` uses the process-wide crypto provider. If one is installed, this call keeps it.
-        let _ = rustls::crypto::ring::default_provider().install_default();
+        navarch_host::install_crypto_provider();
         let agent = HeaderValue::from_static(concat!("navarch/", env!("CARGO_PKG_VERSION")));
         config.headers.push((USER_AGENT, agent));
         // Retries are disabled, because `kube` would also retry an eviction that a Pod disruption

@@ -47,7 +47,7 @@ impl Rates {
             .map(|line| if is_note(line) { "\n" } else { line })
             .collect();
         let header = text.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
-        let delimiter = [b'\t', b';'].into_iter().find(|one| header.as_bytes().contains(one));
+        let delimiter = b"\t;".iter().copied().find(|one| header.as_bytes().contains(one));
         let mut reader = ReaderBuilder::new();
         reader
             .delimiter(delimiter.unwrap_or(b','))

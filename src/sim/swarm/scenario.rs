@@ -323,7 +323,7 @@ impl Scenario {
     /// Fails if the text is not such a scenario.
     pub fn from_yaml(text: &str) -> Result<Self, SwarmError> {
         let mut scenario: Self =
-            serde_saphyr::from_str(text).map_err(|error| SwarmError::File(error.to_string()))?;
+            navarch_host::from_yaml(text).map_err(|error| SwarmError::File(error.to_string()))?;
         if scenario.setup.pools.is_empty() {
             return Err(SwarmError::File("`setup.pools` is empty; add a pool".to_owned()));
         }

@@ -65,7 +65,7 @@ fn extensions(scenario: &Scenario) -> Vec<Scenario> {
     let times = last.map_or(vec![FIRST_AT], |at| GAPS.map(|gap| at + gap).into());
     let extend = |at: u32, step: &[&str]| {
         let event =
-            |text| serde_saphyr::from_str::<Event>(&format!("{{at: {at}, target: 0, {text}}}"));
+            |text| navarch_host::from_yaml::<Event>(&format!("{{at: {at}, target: 0, {text}}}"));
         let mut longer = Scenario { duration: at + TAIL, ..scenario.clone() };
         longer.events.extend(step.iter().map(|text| event(text).unwrap()));
         longer

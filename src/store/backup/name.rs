@@ -54,8 +54,7 @@ impl BackupName {
 
     /// Parses the name of a finished backup. Returns `None` for any other file.
     pub(crate) fn parse(file_name: &str) -> Option<Self> {
-        let (time, owner) =
-            file_name.strip_prefix(PREFIX)?.strip_suffix(SUFFIX)?.split_once('-')?;
+        let (time, owner) = file_name.strip_circumfix(PREFIX, SUFFIX)?.split_once('-')?;
         let (replica, cluster) = owner.rsplit_once('-')?;
         let time = DateTime::strptime(TIME, time).ok()?;
         let time = TimeZone::UTC.to_timestamp(time).ok()?;

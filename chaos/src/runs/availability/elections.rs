@@ -67,7 +67,7 @@ fn read_from(path: PathBuf, from: u64) -> io::Result<String> {
     file.seek(SeekFrom::Start(from))?;
     let mut bytes = Vec::new();
     file.read_to_end(&mut bytes)?;
-    Ok(String::from_utf8_lossy(&bytes).into_owned())
+    Ok(String::from_utf8_lossy_owned(bytes))
 }
 
 fn first_in(text: &str, since_ms: u64) -> Option<Election> {

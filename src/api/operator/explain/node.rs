@@ -139,7 +139,7 @@ fn why(fleet: &FleetState, node: &Node, is_overdue: bool, now: LogTime) -> Strin
 }
 
 fn word(name: &str, prefix: &str) -> String {
-    name.strip_prefix(prefix).unwrap_or(name).to_lowercase()
+    name.trim_prefix(prefix).to_lowercase()
 }
 
 fn administrative(node: &Node, now: LogTime) -> String {

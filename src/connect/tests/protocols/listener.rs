@@ -178,7 +178,10 @@ async fn tls_negotiates_http2_and_http1() {
     let mut roots = RootCertStore::empty();
     roots.add(made.cert.der().clone()).unwrap();
     for protocol in ["h2", "http/1.1"] {
-        let client = ClientConfig::builder().with_root_certificates(roots.clone());
+        let client = ClientConfig::builder_with_provider(navarch_host::crypto_provider())
+            .with_safe_default_protocol_versions()
+            .unwrap()
+            .with_root_certificates(roots.clone());
         let mut client = client.with_no_client_auth();
         client.alpn_protocols = vec![protocol.into()];
         let stream = TcpStream::connect(server.address).await.unwrap();

@@ -4,7 +4,7 @@ use std::{
     collections::BTreeMap,
     net::SocketAddr,
     pin::Pin,
-    sync::{Arc, Mutex, Once},
+    sync::{Arc, Mutex},
     time::Duration,
 };
 
@@ -62,18 +62,9 @@ impl Drop for Server {
     }
 }
 
-/// Installs the process-wide TLS crypto provider that reqwest requires.
-pub(crate) fn install_cryptography() {
-    static PROVIDER: Once = Once::new();
-    PROVIDER.call_once(|| {
-        let provider = rustls::crypto::ring::default_provider();
-        provider.install_default().unwrap();
-    });
-}
-
 impl Server {
     pub(crate) async fn start(setup: Setup) -> Self {
-        install_cryptography();
+        navarch_host::install_crypto_provider();
         let stopping = CancellationToken::new();
         let (clock, spawner) = (Clock::system(), SystemSpawner::current());
         let toy = Stub { nodes: setup.nodes };

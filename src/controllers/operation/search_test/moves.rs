@@ -279,7 +279,7 @@ impl State {
     /// Returns the scheduler's record of the job without a GPU, if that has changed.
     fn record(&self) -> Option<Kind> {
         let node = self.node();
-        let scope = Some(self.fleet.scope(node).to_record()).filter(|_| self.has_bystander);
+        let scope = self.has_bystander.then(|| self.fleet.scope(node).to_record());
         let recorded = node.scheduler.as_ref().map(|status| status.spares_jobs_outside);
         let mut record = SchedulerNodeRecord { node_id: NODE.to_owned(), ..Default::default() };
         record.set_spares_jobs_outside(scope.unwrap_or(NarrowScope::Unspecified));

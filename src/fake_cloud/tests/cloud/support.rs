@@ -40,7 +40,7 @@ pub(crate) fn cloud_options() -> CloudOptions {
 }
 
 pub(crate) fn http_client() -> Client {
-    let _ = rustls::crypto::ring::default_provider().install_default();
+    navarch_host::install_crypto_provider();
     Client::builder().no_proxy().build().unwrap()
 }
 

@@ -71,8 +71,7 @@ pub(super) fn record_faults(
 /// Formats a fault as `xid 79`, or as its kind alone if it has no code.
 pub(crate) fn fault(kind: HealthEventType, code: u32) -> String {
     let name = kind.as_str_name();
-    let name =
-        name.strip_prefix("HEALTH_EVENT_TYPE_").unwrap_or(name).to_lowercase().replace('_', "-");
+    let name = name.trim_prefix("HEALTH_EVENT_TYPE_").to_lowercase().replace('_', "-");
     if code == 0 { name } else { format!("{name} {code}") }
 }
 

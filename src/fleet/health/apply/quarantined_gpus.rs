@@ -58,7 +58,7 @@ pub(crate) fn quarantine(
         at: Some(context.now),
         until: context.now.plus_ms(RETAIN_GIVEN_UP_GPUS_MS),
     };
-    let pool = Some(instance.pool.clone()).filter(|_| state.supports(Feature::GpuRecords));
+    let pool = state.supports(Feature::GpuRecords).then(|| instance.pool.clone());
     let Some(node_id) = &instance.node_id else { return };
     for uuid in uuids {
         if is_shared(state, node_id, &uuid) {

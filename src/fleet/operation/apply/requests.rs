@@ -117,8 +117,8 @@ fn cancel_obstacle(
         Cause::ScaleDown
             if node.pool.as_ref().is_some_and(|pool| state.is_retiring(pool.as_str())) =>
         {
-            Some("its pool is being removed; pause or re-add it to stop that".to_owned())
-                .filter(|_| by_operator)
+            by_operator
+                .then(|| "its pool is being removed; pause or re-add it to stop that".to_owned())
         }
         Cause::Interruption => Some(format!(
             "the cloud will interrupt the machine anyway; to ignore the notice, run \

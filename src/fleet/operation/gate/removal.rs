@@ -20,10 +20,9 @@ impl GateRule {
     }
 
     pub(super) fn is_enforced(self) -> bool {
-        #[cfg(debug_assertions)]
-        if REMOVED.get() == Some(self) {
-            return false;
+        cfg_select! {
+            debug_assertions => REMOVED.get() != Some(self),
+            _ => true,
         }
-        true
     }
 }

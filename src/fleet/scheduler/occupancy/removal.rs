@@ -35,10 +35,9 @@ impl JobRule {
 
     /// Returns whether the rule applies, which it always does outside [`Self::while_removed`].
     pub fn is_enforced(self) -> bool {
-        #[cfg(debug_assertions)]
-        if REMOVED.get() == Some(self) {
-            return false;
+        cfg_select! {
+            debug_assertions => REMOVED.get() != Some(self),
+            _ => true,
         }
-        true
     }
 }

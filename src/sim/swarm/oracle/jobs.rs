@@ -227,7 +227,7 @@ fn running_terms(
     let is_manual = was_marked && operation.cause == Cause::Operator && may_run;
     terms.extend((is_manual || (has_fault && may_repair)).then_some((Reason::Fault, limit)));
     let own = match operation.cause {
-        Cause::Operator => Some(limit).filter(|_| machine.request.is_some() && may_run),
+        Cause::Operator => (machine.request.is_some() && may_run).then_some(limit),
         Cause::Planned => {
             let rollout =
                 controls.rollout.as_ref().filter(|one| is_old || one.stopped_at.is_none());
