@@ -117,7 +117,7 @@ pub fn init_tls_for(
             certificate: dir.join(format!("{host}.pem")),
             key: dir.join(format!("{host}-key.pem")),
         };
-        let key = KeyPair::generate().map_err(|error| make_error(host, &error))?;
+        let key = generate_key(host)?;
         let mut params = replica_params(host).map_err(|error| make_error(host, &error))?;
         let epoch = rcgen::date_time_ymd(1970, 1, 1);
         (params.not_before, params.not_after) = (epoch + from, epoch + from + DAY * days);
@@ -128,6 +128,13 @@ pub fn init_tls_for(
         replicas.push((host.clone(), files));
     }
     Ok(TlsInitReport { new_authority, replicas })
+}
+
+/// Generates a key on the curve P-256, which every TLS 1.3 client must support. Source: RFC 8446,
+/// section 9.1.
+fn generate_key(subject: &str) -> Result<KeyPair, TlsInitError> {
+    KeyPair::generate_for(&rcgen::PKCS_ECDSA_P256_SHA256)
+        .map_err(|error| make_error(subject, &error))
 }
 
 fn load_or_create_ca(dir: &Path) -> Result<(Issuer<'static, KeyPair>, bool), TlsInitError> {
@@ -143,7 +150,7 @@ fn load_or_create_ca(dir: &Path) -> Result<(Issuer<'static, KeyPair>, bool), Tls
         })?;
         return Ok((Issuer::new(params, key), false));
     }
-    let key = KeyPair::generate().map_err(|error| make_error(CA_NAME, &error))?;
+    let key = generate_key(CA_NAME)?;
     let certificate = params.self_signed(&key).map_err(|error| make_error(CA_NAME, &error))?;
     // The certificate is written last, because its presence implies that the key is complete.
     write(&key_path, &key.serialize_pem(), Secrecy::Private)?;
@@ -240,6 +247,16 @@ mod tests {
         assert_eq!(ca, fs::read(dir.path().join("ca.pem")).unwrap());
         for (_, files) in first.replicas.iter().chain(&second.replicas) {
             PeerTls::load(files).unwrap();
+        }
+    }
+
+    #[test]
+    fn tls_init_generates_p256_keys() {
+        let dir = tempfile::tempdir().unwrap();
+        init_tls(dir.path(), &hosts(&["a.test"])).unwrap();
+        for file in ["ca-key.pem", "a.test-key.pem"] {
+            let key = KeyPair::from_pem(&fs::read_to_string(dir.path().join(file)).unwrap());
+            assert_eq!(key.unwrap().algorithm(), &rcgen::PKCS_ECDSA_P256_SHA256, "{file}");
         }
     }
 
