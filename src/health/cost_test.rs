@@ -122,6 +122,7 @@ fn health_rule_reports_an_error_when_comparing_a_nan_or_text_metric_but_not_infi
         ReportHealthRequest { events: vec![metric("NaN")], ..ReportHealthRequest::default() };
     let verdict = compiled.judge(&report).expect("judged");
     assert_eq!((verdict.overall, verdict.failures[0].rule.as_str()), (Healthy, "hot"));
+    assert!(verdict.failures[0].error.ends_with("NaN cannot be compared"), "{verdict:?}");
 }
 
 #[test]

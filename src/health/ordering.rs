@@ -7,7 +7,7 @@ use cel::{
     Env, ExecutionError, IdedExpr,
     common::{
         ast::{EntryExpr, Expr, operators},
-        types::{CelBool, DYN_TYPE},
+        types::{CelBool, CelDouble, DYN_TYPE},
         value::CowVal,
     },
 };
@@ -47,6 +47,9 @@ fn compare(operator: &str, operands: &[CowVal<'_, '_>]) -> Result<Ordering, Exec
         && let Some(Ok(order)) = left.as_comparer().map(|left| left.compare(right.as_ref()))
     {
         return Ok(order);
+    }
+    if operands.iter().any(|one| one.downcast_ref::<CelDouble>().is_some_and(|one| one.is_nan())) {
+        return Err(ExecutionError::function_error(operator, "NaN cannot be compared"));
     }
     let types = operands.iter().map(|operand| operand.get_type().name().to_owned());
     Err(ExecutionError::no_such_overload(operator, types.collect()))
