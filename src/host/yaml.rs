@@ -6,7 +6,7 @@ use std::ops::Range;
 use serde::de::DeserializeOwned;
 use serde_saphyr::{
     Error, Options,
-    granit_parser::{Event, Parser, ScalarStyle},
+    granit_parser::{self, Event, Parser, ScalarStyle},
 };
 
 /// Parses a single YAML document. A number or a boolean may be quoted, as templates often write it.
@@ -28,7 +28,12 @@ pub fn from_yaml_documents<T: DeserializeOwned>(text: &str) -> Result<Vec<T>, Er
 }
 
 fn options() -> Options {
-    serde_saphyr::options! { coerce_quoted_scalars: true, reject_tagged_field_names: false }
+    serde_saphyr::options! {
+        coerce_quoted_scalars: true,
+        // Otherwise, the parser limits the number of consecutive comment lines.
+        emit_comments: false,
+        reject_tagged_field_names: false,
+    }
 }
 
 /// Turns each integer of more than 64 bits, such as a long ID, into a string. Neither a JSON value
@@ -44,12 +49,15 @@ fn quote_wide_integers(text: &str) -> String {
 
 /// Returns the byte ranges of the scalars without quotes or a tag, up to the first syntax error.
 fn plain_scalars(text: &str) -> impl Iterator<Item = Range<usize>> {
-    Parser::new_from_str(text).map_while(Result::ok).filter_map(|(event, span)| match event {
-        Event::Scalar { value, style: ScalarStyle::Plain { .. }, tag: None, .. } => {
-            span.byte_range().filter(|range| text.get(range.clone()) == Some(&value))
-        }
-        _ => None,
-    })
+    let options = granit_parser::options! { emit_comments: false };
+    Parser::new_from_str_with_options(text, options).map_while(Result::ok).filter_map(
+        |(event, span)| match event {
+            Event::Scalar { value, style: ScalarStyle::Plain { .. }, tag: None, .. } => {
+                span.byte_range().filter(|range| text.get(range.clone()) == Some(&value))
+            }
+            _ => None,
+        },
+    )
 }
 
 fn is_wide_integer(scalar: &str) -> bool {
@@ -81,6 +89,15 @@ mod tests {
     fn typed_yaml_field_accepts_a_quoted_number_or_boolean_and_a_tagged_key() {
         let file: File = from_yaml("on: \"true\"\n!x count: '5'\nname: '7'\n").unwrap();
         assert_eq!((file.on, file.count, &file.other["name"]), (true, 5, &json!("7")));
+    }
+
+    #[test]
+    fn yaml_list_may_start_with_thousands_of_comment_lines() {
+        let text = format!("a:\n{}  - b: 18446744073709551616\n", "  # - b: 0\n".repeat(5_000));
+        assert_eq!(
+            from_yaml::<Value>(&text).unwrap(),
+            json!({"a": [{"b": "18446744073709551616"}]})
+        );
     }
 
     #[test]

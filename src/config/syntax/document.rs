@@ -66,7 +66,7 @@ pub fn parse(report: &Report, text: &str) -> Option<Node> {
     match serde_saphyr::from_str_with_options::<Raw>(text, options()) {
         Ok(raw) => Some(raw.finish(report)),
         Err(error) => {
-            let mut span = error.location().map_or(0..0, |location| error_span(&location, text));
+            let mut span = error.location().map_or(0..0, |location| span_of(&location, text.len()));
             let mut message = DefaultMessageFormatter.format_message(&error).into_owned();
             // Point a tab error at the tab itself. The parser points to the start of the preceding
             // value, which may be several lines earlier.
@@ -115,25 +115,12 @@ fn options() -> Options {
             max_replay_stack_depth: 16,
         },
         duplicate_keys: DuplicateKeyPolicy::PassThrough,
+        // Otherwise, the parser limits the number of consecutive comment lines.
+        emit_comments: false,
         non_finite_float_policy: NonFiniteFloatPolicy::PassThrough,
         reject_tagged_field_names: false,
         with_snippet: false,
     }
-}
-
-/// Returns the byte range of a parse error. Syntax errors have only a line and a column, which are
-/// converted.
-fn error_span(location: &Location, text: &str) -> Range<usize> {
-    if location.span().byte_offset().is_some() {
-        return span_of(location, text.len());
-    }
-    let narrow = |value: u64| usize::try_from(value).unwrap_or(usize::MAX).saturating_sub(1);
-    let (line, column) = (narrow(location.line()), narrow(location.column()));
-    let mut lines = text.split_inclusive('\n');
-    let before: usize = lines.by_ref().take(line).map(str::len).sum();
-    let line = lines.next().unwrap_or_default().trim_end();
-    let start = before + line.char_indices().nth(column).map_or(line.len(), |(at, _)| at);
-    start..start
 }
 
 /// Returns a location's byte range, clamped to `length`.
@@ -319,6 +306,12 @@ mod tests {
         assert_eq!(report.slice(&entries(&node)[2].node.span), "*x");
         let z = entries(&entries(&node)[2].node);
         assert!(matches!(&z[1].node.value, Value::Scalar { text, .. } if text == "2.50"));
+    }
+
+    #[test]
+    fn yaml_list_may_start_with_thousands_of_comment_lines() {
+        let (node, _) = tree(&format!("a:\n{}  - b: 1\n", "  # - b: 0\n".repeat(5_000)));
+        assert!(matches!(&entries(&node)[0].node.value, Value::List(items) if items.len() == 1));
     }
 
     #[test]
