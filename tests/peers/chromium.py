@@ -55,8 +55,12 @@ class Browser:
         return str(self.run("return document.querySelector(arguments[0])?.innerText ?? ''", selector))
 
     def click(self, selector: str) -> None:
+        """Finds an element and clicks it. These are two calls, so live updates must not replace it between them."""
+        parts = "document.querySelectorAll('[data-live]')"
+        self.run(f"{parts}.forEach(part => part.replaceWith = () => {{}})")
         element = self.send("POST", "/element", {"using": "css selector", "value": selector})[ELEMENT]
         self.send("POST", f"/element/{element}/click", {})
+        self.run(f"{parts}.forEach(part => delete part.replaceWith)")
 
     def focus(self, selector: str) -> None:
         self.run("document.querySelector(arguments[0]).focus()", selector)
