@@ -1,4 +1,4 @@
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{
     axis::{Axis, coordinate, path},
@@ -29,7 +29,7 @@ struct OffsetThroughput {
 }
 
 /// Renders a chart of throughput around a fault, overlaying all faults of the run.
-pub(super) fn around(run: &RunRecord) -> Markup {
+pub(super) fn around(run: &RunRecord) -> Html {
     let ours = run.faults.iter().filter(|fault| {
         let theirs = fault.targets.iter().any(|target| target.starts_with("etcd"));
         fault.injection == Injection::Injected && !theirs

@@ -1,4 +1,4 @@
-use maud::{DOCTYPE, Markup, PreEscaped, html as template};
+use maud::{DOCTYPE, Html, html as template};
 
 use super::{
     Digest, Outcome,
@@ -21,7 +21,7 @@ pub fn html(digest: &Digest) -> String {
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 meta name="color-scheme" content="light dark";
                 title { "Navarch under faults" }
-                style { (PreEscaped(STYLE)) }
+                style { (Html::from_already_escaped_const(STYLE)) }
             }
             body {
                 header.(class(digest.outcome())) {
@@ -67,7 +67,7 @@ fn class(outcome: Outcome) -> &'static str {
     }
 }
 
-fn totals(digest: &Digest) -> Markup {
+fn totals(digest: &Digest) -> Html {
     template! {
         dl.totals {
             @for (name, value) in digest.totals() {
@@ -78,7 +78,7 @@ fn totals(digest: &Digest) -> Markup {
 }
 
 /// Renders the notice about missing results.
-fn absent(digest: &Digest) -> Markup {
+fn absent(digest: &Digest) -> Html {
     template! {
         @if !digest.missing.is_empty() {
             section.notice.unknown aria-labelledby="missing" {

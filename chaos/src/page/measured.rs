@@ -1,4 +1,4 @@
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{
     Digest,
@@ -8,7 +8,7 @@ use super::{
 use crate::{record::AvailabilityRecord, report::Spread};
 
 /// Renders the section on client downtime after faults.
-pub(super) fn availability(digest: &Digest) -> Markup {
+pub(super) fn availability(digest: &Digest) -> Html {
     let any = digest.availability().next().is_some();
     html! {
         section aria-labelledby="availability" {
@@ -29,7 +29,7 @@ pub(super) fn availability(digest: &Digest) -> Markup {
     }
 }
 
-fn table(digest: &Digest) -> Markup {
+fn table(digest: &Digest) -> Html {
     html! {
         div.scroll { table {
             caption { "Downtime after each fault, and that of etcd where it was measured" }
@@ -43,7 +43,7 @@ fn table(digest: &Digest) -> Markup {
     }
 }
 
-fn row(record: &AvailabilityRecord) -> Markup {
+fn row(record: &AvailabilityRecord) -> Html {
     let AvailabilityRecord { fault, load, system, first_write: wait, .. } = record;
     let half = |spread: Option<Spread>| spread.map(|spread| millis(spread.p50_ms));
     html! {
@@ -72,7 +72,7 @@ fn row(record: &AvailabilityRecord) -> Markup {
     }
 }
 
-fn or_dash(text: Option<String>) -> Markup {
+fn or_dash(text: Option<String>) -> Html {
     html! { @match text { Some(text) => (text), None => span.zero { "–" } } }
 }
 
@@ -85,7 +85,7 @@ pub(super) fn recovery(record: &AvailabilityRecord) -> Option<(String, Option<St
 }
 
 /// Renders the section on recovery times of wiped replicas, if any were measured.
-pub(super) fn rejoin(digest: &Digest) -> Markup {
+pub(super) fn rejoin(digest: &Digest) -> Html {
     let all: Vec<_> = digest.runs.iter().flat_map(|run| &run.rejoin).collect();
     html! {
         @if !all.is_empty() {

@@ -1,10 +1,10 @@
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{Digest, format::duration};
 
 /// Renders the section on deliberately injected bugs and the invariants that detected them, if any
 /// were tested.
-pub(super) fn planted(digest: &Digest) -> Markup {
+pub(super) fn planted(digest: &Digest) -> Html {
     html! {
         @if digest.bugs().next().is_some() {
             section aria-labelledby="planted" {

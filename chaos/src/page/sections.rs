@@ -1,4 +1,4 @@
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{
     Digest,
@@ -18,7 +18,7 @@ const MAX_SEEDS: usize = 50;
 const MAX_HASHES: usize = 5;
 
 /// Renders a verdict as a symbol and a word.
-fn verdict(verdict: Verdict) -> Markup {
+fn verdict(verdict: Verdict) -> Html {
     let (class, mark, word) = match verdict {
         Verdict::Held => ("held", "✔", "held"),
         Verdict::Violated => ("violated", "✘", "violated"),
@@ -28,7 +28,7 @@ fn verdict(verdict: Verdict) -> Markup {
 }
 
 /// Renders the table of invariant results.
-pub(super) fn invariants(digest: &Digest) -> Markup {
+pub(super) fn invariants(digest: &Digest) -> Html {
     html! {
         section aria-labelledby="invariants" {
             h2 id="invariants" { "Invariants" }
@@ -45,7 +45,7 @@ pub(super) fn invariants(digest: &Digest) -> Markup {
     }
 }
 
-fn row(finding: &Finding) -> Markup {
+fn row(finding: &Finding) -> Html {
     let runs = finding.held + finding.violated + finding.unknown;
     html! {
         tr {
@@ -66,7 +66,7 @@ fn row(finding: &Finding) -> Markup {
 }
 
 /// Renders the table of fault coverage.
-pub(super) fn coverage(digest: &Digest) -> Markup {
+pub(super) fn coverage(digest: &Digest) -> Html {
     html! {
         section aria-labelledby="coverage" {
             h2 id="coverage" { "Fault coverage" }
@@ -100,7 +100,7 @@ pub(super) fn coverage(digest: &Digest) -> Markup {
 }
 
 /// Renders the section on simulation results.
-pub(super) fn seeds(digest: &Digest) -> Markup {
+pub(super) fn seeds(digest: &Digest) -> Html {
     html! {
         section aria-labelledby="seeds" {
             h2 id="seeds" { "Simulated seeds" }
@@ -112,7 +112,7 @@ pub(super) fn seeds(digest: &Digest) -> Markup {
     }
 }
 
-fn simulated(all: &Simulated) -> Markup {
+fn simulated(all: &Simulated) -> Html {
     html! {
         p {
             (count(all.seeds, "seed", "seeds")) " in " (count(all.records, "run", "runs")) ", "
@@ -142,7 +142,7 @@ fn simulated(all: &Simulated) -> Markup {
     }
 }
 
-fn failed(seeds: &[FailedSeed], caption: &str) -> Markup {
+fn failed(seeds: &[FailedSeed], caption: &str) -> Html {
     html! {
         @if !seeds.is_empty() {
             div.scroll { table {
@@ -162,7 +162,7 @@ fn failed(seeds: &[FailedSeed], caption: &str) -> Markup {
 }
 
 /// Renders the details of every run, newest first.
-pub(super) fn runs(digest: &Digest) -> Markup {
+pub(super) fn runs(digest: &Digest) -> Html {
     html! {
         section aria-labelledby="runs" {
             h2 id="runs" { "Runs" }
@@ -171,7 +171,7 @@ pub(super) fn runs(digest: &Digest) -> Markup {
     }
 }
 
-fn one(run: &RunRecord) -> Markup {
+fn one(run: &RunRecord) -> Html {
     let worst = run.invariants.iter().map(|record| record.verdict);
     let worst = worst.min_by_key(|worst| match worst {
         Verdict::Violated => 0,

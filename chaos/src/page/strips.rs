@@ -1,4 +1,4 @@
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{
     axis::{Axis, coordinate},
@@ -12,7 +12,7 @@ const ROW: f64 = 26.0;
 
 /// Renders a chart of client downtime per fault for Navarch and etcd, showing the median and the
 /// maximum.
-pub(super) fn strips(digest: &Digest) -> Markup {
+pub(super) fn strips(digest: &Digest) -> Html {
     let all: Vec<_> = digest.availability().map(|(_, record)| record).collect();
     let most = all.iter().map(|record| record.first_write.max_ms).fold(100.0, f64::max);
     let waits = Axis::powers(PLOT, 1.0, most * 1.3);
@@ -36,7 +36,7 @@ pub(super) fn strips(digest: &Digest) -> Markup {
     }
 }
 
-fn strip(record: &AvailabilityRecord, waits: &Axis, middle: f64) -> Markup {
+fn strip(record: &AvailabilityRecord, waits: &Axis, middle: f64) -> Html {
     let AvailabilityRecord { system, fault, load, first_write, .. } = record;
     let (half, longest) = (waits.at(first_write.p50_ms), waits.at(first_write.max_ms));
     let ours = system == "navarch";

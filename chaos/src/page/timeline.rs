@@ -1,4 +1,4 @@
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{
     axis::{Axis, coordinate, path},
@@ -35,7 +35,7 @@ pub(super) struct Column {
 
 /// Renders a run's faults, throughput and latency over time. Renders nothing if the run measured no
 /// load.
-pub(super) fn timeline(run: &RunRecord) -> Markup {
+pub(super) fn timeline(run: &RunRecord) -> Html {
     if run.load.is_empty() {
         return html! {};
     }
@@ -81,7 +81,7 @@ fn lanes(faults: &[FaultRecord]) -> Vec<(&str, Vec<&FaultRecord>)> {
     lanes
 }
 
-fn lane(name: &str, faults: &[&FaultRecord], time: &Axis, top: f64) -> Markup {
+fn lane(name: &str, faults: &[&FaultRecord], time: &Axis, top: f64) -> Html {
     html! {
         text.name x=(coordinate(LEFT - 8.0)) y=(coordinate(top + LANE * 0.7)) text-anchor="end" { (name) }
         line.lane x1=(coordinate(LEFT)) x2=(coordinate(RIGHT)) y1=(coordinate(top + LANE / 2.0)) y2=(coordinate(top + LANE / 2.0)) {}
@@ -146,7 +146,7 @@ fn column(slices: &[LoadPoint], at_ms: u64) -> Option<Column> {
     })
 }
 
-fn throughput(columns: &[Option<Column>], time: &Axis, (bottom, top): (f64, f64)) -> Markup {
+fn throughput(columns: &[Option<Column>], time: &Axis, (bottom, top): (f64, f64)) -> Html {
     let most = columns.iter().flatten().map(|column| column.rate).fold(1.0, f64::max);
     let rates = Axis::even((bottom, top), 0.0, most * 1.05);
     let line = |of: fn(&Column) -> f64| {
@@ -167,7 +167,7 @@ fn throughput(columns: &[Option<Column>], time: &Axis, (bottom, top): (f64, f64)
     }
 }
 
-fn latency(columns: &[Option<Column>], time: &Axis, (bottom, top): (f64, f64)) -> Markup {
+fn latency(columns: &[Option<Column>], time: &Axis, (bottom, top): (f64, f64)) -> Html {
     let most = columns.iter().flatten().map(|column| column.p99_ms).fold(10.0, f64::max);
     let latencies = Axis::powers((bottom, top), 0.5, most * 1.1);
     let line = |of: fn(&Column) -> f64| {
@@ -189,7 +189,7 @@ fn number_of(tick: f64) -> String {
 }
 
 /// Renders a chart's grid lines, tick labels and title.
-pub(super) fn grid(axis: &Axis, name: &str, hint: &str, label: impl Fn(f64) -> String) -> Markup {
+pub(super) fn grid(axis: &Axis, name: &str, hint: &str, label: impl Fn(f64) -> String) -> Html {
     html! {
         @for tick in axis.ticks(4.0) {
             line.grid x1=(coordinate(LEFT)) x2=(coordinate(RIGHT)) y1=(coordinate(axis.at(tick))) y2=(coordinate(axis.at(tick))) {}
@@ -200,7 +200,7 @@ pub(super) fn grid(axis: &Axis, name: &str, hint: &str, label: impl Fn(f64) -> S
     }
 }
 
-fn time_axis(time: &Axis, bottom: f64) -> Markup {
+fn time_axis(time: &Axis, bottom: f64) -> Html {
     html! {
         @for tick in time.ticks(8.0) {
             line.grid x1=(coordinate(time.at(tick))) x2=(coordinate(time.at(tick))) y1="0" y2=(coordinate(bottom)) {}

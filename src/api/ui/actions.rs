@@ -10,7 +10,7 @@ use axum::{
     http::{HeaderMap, Request, StatusCode, Uri, header},
     response::{IntoResponse as _, Redirect, Response},
 };
-use maud::Markup;
+use maud::Html;
 use navarch_fleet::RepairAction;
 use navarch_proto::{
     api::{
@@ -221,7 +221,7 @@ async fn unconfirmed(
     principal: &Principal,
     node_id: &str,
     form: &ActionForm,
-) -> Result<Option<Markup>, Status> {
+) -> Result<Option<Html>, Status> {
     check_role(principal, ISSUE_COMMAND)?;
     let view = ui.api.store.linearizable_view(ui.api.clock().now() + CALL_TIMEOUT).await;
     view.map_err(|error| from_read(&error))?;

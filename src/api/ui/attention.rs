@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use navarch_fleet::{Liveness, Node, NodeState, OperationState, SchedulingState};
 
 use super::{
@@ -32,16 +32,16 @@ pub(super) fn title(ctx: &PageContext, problems: &ProblemList) -> String {
     }
 }
 
-fn entry(square: Square, name: &Markup, lasted: Option<String>, text: &Markup) -> Markup {
+fn entry(square: Square, name: &Html, lasted: Option<String>, text: &Html) -> Html {
     html! { li { (square.alone()) div { h3 { span { (name) } @if let Some(lasted) = lasted { time { (lasted) } } } (text) } } }
 }
 
-fn link(id: &str) -> Markup {
+fn link(id: &str) -> Html {
     html! { a href=(node_url(id)) { (untrusted(id)) } }
 }
 
 /// Renders the nodes that no problem names. Nodes of a pool in the same state can share an entry.
-pub(super) fn out_of_service(ctx: &PageContext, problems: &ProblemList) -> Markup {
+pub(super) fn out_of_service(ctx: &PageContext, problems: &ProblemList) -> Html {
     let named: BTreeSet<_> = problems.all.iter().flat_map(|one| &one.nodes).collect();
     let mut similar = BTreeMap::<_, Vec<&Node>>::new();
     let out = ctx.fleet.nodes().filter(|node| ctx.state(node).is_out_of_service());
@@ -61,8 +61,8 @@ pub(super) fn out_of_service(ctx: &PageContext, problems: &ProblemList) -> Marku
     }
 }
 
-fn of_nodes(ctx: &PageContext, nodes: &[&Node]) -> Markup {
-    let Some(first) = nodes.first() else { return Markup::default() };
+fn of_nodes(ctx: &PageContext, nodes: &[&Node]) -> Html {
+    let Some(first) = nodes.first() else { return Html::default() };
     let (state, pool, id) = (ctx.state(first), pool_of(first), first.id.as_str());
     let began = nodes.iter().filter_map(|node| match state {
         NodeState::Unhealthy => node.health.latched_at,
@@ -103,7 +103,7 @@ fn obstacle(node: &Node) -> Option<&str> {
 }
 
 /// Describes the cause of a node's state, and any drain or replacement in progress.
-pub(super) fn why(node: &Node, ctx: &PageContext) -> Markup {
+pub(super) fn why(node: &Node, ctx: &PageContext) -> Html {
     let replaced = ctx.fleet.instance_of(node);
     let successor = replaced.and_then(|one| one.replaced_by.as_ref());
     // A faulty node shows its health or heartbeat problem, because the reason given for its last

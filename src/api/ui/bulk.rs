@@ -10,7 +10,7 @@ use axum::{
     response::{IntoResponse as _, Response},
 };
 use futures::{StreamExt as _, stream};
-use maud::{Markup, html};
+use maud::{Html, html};
 use navarch_proto::api::{
     IssueCommandRequest, IssueCommandResponse, NodeCommandType, RolloutPlan, StartRolloutRequest,
     StartRolloutResponse,
@@ -152,7 +152,7 @@ impl Bulk {
         Ok(())
     }
 
-    async fn review(&self, mut ids: Vec<String>) -> Result<Markup, Status> {
+    async fn review(&self, mut ids: Vec<String>) -> Result<Html, Status> {
         let (action, label) = ACTIONS
             .into_iter()
             .find(|(action, _)| *action == self.field("action"))
@@ -230,7 +230,7 @@ impl Bulk {
     }
 }
 
-fn list(class: &str, items: &[String]) -> Markup {
+fn list(class: &str, items: &[String]) -> Html {
     html! {
         ul class=(class) {
             @for item in items.iter().take(MAX_NAMED) { li { (untrusted(item)) } }
@@ -239,7 +239,7 @@ fn list(class: &str, items: &[String]) -> Markup {
     }
 }
 
-fn estimate(plan: &RolloutPlan) -> Markup {
+fn estimate(plan: &RolloutPlan) -> Html {
     html! {
         p {
             "Each node is drained first. The rollout starts with a single canary node. "

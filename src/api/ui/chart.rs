@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use navarch_fleet::LogTime;
 
 use super::format::{date_and_time, number};
@@ -23,7 +23,7 @@ fn top(samples: &[Option<Sample>]) -> u32 {
 }
 
 /// Renders the charts of a pool's page.
-pub(super) fn with_axes(samples: &[Option<Sample>], now: LogTime) -> Markup {
+pub(super) fn with_axes(samples: &[Option<Sample>], now: LogTime) -> Html {
     let reported: Vec<_> = samples.iter().map(|one| one.filter(|one| one.busy.is_some())).collect();
     let y = |one: &Sample| HEIGHT - f64::from(one.busy.unwrap_or(0)) / 100.0 * HEIGHT;
     let utilization = html! {
@@ -39,7 +39,7 @@ pub(super) fn with_axes(samples: &[Option<Sample>], now: LogTime) -> Markup {
             .take(5)
             .collect::<String>()
     };
-    let plot = |caption: &str, top: u32, drawing: Markup| {
+    let plot = |caption: &str, top: u32, drawing: Html| {
         html! {
             div class="plot" {
                 p { (caption) }
@@ -52,7 +52,7 @@ pub(super) fn with_axes(samples: &[Option<Sample>], now: LogTime) -> Markup {
     html! { (plot("Machines (the line shows the target)", top(samples), chart(samples))) (plot("GPU utilization, in percent", 100, utilization)) }
 }
 
-pub(super) fn chart(samples: &[Option<Sample>]) -> Markup {
+pub(super) fn chart(samples: &[Option<Sample>]) -> Html {
     let most = top(samples);
     let y = |count: u32| HEIGHT - f64::from(count) / f64::from(most) * HEIGHT;
     let reported = samples.iter().flatten().count();
@@ -99,7 +99,7 @@ fn area(samples: &[Option<Sample>], y: impl Fn(&Sample) -> f64) -> String {
 }
 
 /// Renders a thin bar filled to `percent`.
-pub(super) fn bar(percent: u32) -> Markup {
+pub(super) fn bar(percent: u32) -> Html {
     html! {
         svg class="bar" viewBox="0 0 100 1" preserveAspectRatio="none" aria-hidden="true" {
             path d={ "M0 0h" (percent.min(100)) "v1H0z" } {}

@@ -7,7 +7,7 @@ use axum::{
     http::{HeaderMap, Uri},
     response::Response,
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 use navarch_proto::api::{GetConfigRequest, GetConfigResponse};
 
 use super::{
@@ -24,7 +24,7 @@ pub(super) async fn show(
     State(ui): State<Arc<Ui>>,
     uri: Uri,
     headers: HeaderMap,
-) -> Result<Markup, Response> {
+) -> Result<Html, Response> {
     let principal = ui.page_context(&headers, &uri)?.principal;
     let config =
         call(&ui, &principal, &format!("{OPERATOR}/GetConfig"), "", &GetConfigRequest::default())

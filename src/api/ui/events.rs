@@ -1,5 +1,5 @@
 use axum::extract::Query;
-use maud::{Markup, html};
+use maud::{Html, html};
 use navarch_fleet::EventKind;
 use navarch_proto::api::FleetEvent;
 use serde::Deserialize;
@@ -58,7 +58,7 @@ impl Filter {
     }
 }
 
-pub(super) fn journal(ctx: &PageContext, Query(filter): Query<Filter>) -> Markup {
+pub(super) fn journal(ctx: &PageContext, Query(filter): Query<Filter>) -> Html {
     let scope = ctx.principal.scope();
     let all: Vec<_> = ctx.fleet.events_since(0, usize::MAX).collect();
     let first = all.first().map(|event| date_and_time(&event.time.unwrap_or_default()).0);
@@ -91,7 +91,7 @@ pub(super) fn journal(ctx: &PageContext, Query(filter): Query<Filter>) -> Markup
     page(ctx, "Events", "/ui/journal", &main)
 }
 
-fn form(filter: &Filter) -> Markup {
+fn form(filter: &Filter) -> Html {
     let field = |label: &str, name: &str, value: &str, example: &str| {
         html! { label { (label) " " input name=(name) value=(clean(value)) placeholder=(example) autocomplete="off"; } }
     };
@@ -119,7 +119,7 @@ fn form(filter: &Filter) -> Markup {
     }
 }
 
-pub(super) fn table(events: &[&FleetEvent]) -> Markup {
+pub(super) fn table(events: &[&FleetEvent]) -> Html {
     let dates = events.chunk_by(|left, right| date(left) == date(right));
     html! {
         table class="log events" {
@@ -136,7 +136,7 @@ pub(super) fn table(events: &[&FleetEvent]) -> Markup {
     }
 }
 
-fn row(event: &FleetEvent) -> Markup {
+fn row(event: &FleetEvent) -> Html {
     let (_, time, whole) = date_and_time(&event.time.unwrap_or_default());
     let details = sentences::details(event, &event.reason);
     html! {

@@ -1,6 +1,6 @@
 //! The active faults of a node, and the page that asks for confirmation before it is uncordoned.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use navarch_fleet::{Liveness, LogTime, Node, Step};
 use navarch_proto::api::HealthStatus;
 
@@ -66,7 +66,7 @@ impl Fault {
 
 /// Renders the confirmation page that lists the faults. It has no live updates, so it does not
 /// change while the operator reads it.
-pub(super) fn confirmation(ctx: &PageContext, node: &Node, reason: &str) -> Markup {
+pub(super) fn confirmation(ctx: &PageContext, node: &Node, reason: &str) -> Html {
     let (id, faults) = (node.id.as_str(), Faults::of(node));
     let fields = html! {
         h1 { (untrusted(id)) " has an active fault" }

@@ -1,6 +1,6 @@
 use std::{collections::BTreeMap, sync::Arc};
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use navarch_fleet::{LogTime, Node, NodeState, Pool, dollars};
 use navarch_proto::api::ListReplicasResponse;
 use serde::Deserialize;
@@ -28,11 +28,7 @@ pub(super) struct FleetParams {
 /// zone.
 type Zones = BTreeMap<String, Vec<(String, Square)>>;
 
-pub(super) fn fleet(
-    ctx: &PageContext,
-    params: &FleetParams,
-    group: &ListReplicasResponse,
-) -> Markup {
+pub(super) fn fleet(ctx: &PageContext, params: &FleetParams, group: &ListReplicasResponse) -> Html {
     let problems = ProblemList::of(&ctx.fleet, &ctx.principal.scope(), group, ctx.now);
     if ctx.fleet.pools().next().is_none() && ctx.fleet.node_count() == 0 && problems.all.is_empty()
     {
@@ -72,7 +68,7 @@ fn sentence(ctx: &PageContext, group: &ListReplicasResponse) -> String {
     )
 }
 
-fn key_metrics(ctx: &PageContext) -> Markup {
+fn key_metrics(ctx: &PageContext) -> Html {
     let there = || ctx.fleet.nodes().filter(|node| !node.is_gone());
     let gpus = |only_serving: bool| -> u64 {
         let wanted = there().filter(|node| !only_serving || ctx.state(node).is_in_service());
@@ -101,7 +97,7 @@ fn key_metrics(ctx: &PageContext) -> Markup {
     }
 }
 
-fn machines(ctx: &PageContext, params: &FleetParams) -> Markup {
+fn machines(ctx: &PageContext, params: &FleetParams) -> Html {
     let unit = unit(ctx.fleet.node_count());
     let view = |by: &str, only: &str, name: &str| {
         let is_current = (params.by == by && params.only == only).then_some("true");
@@ -185,7 +181,7 @@ pub(super) fn bands(
     zones: impl IntoIterator<Item = (String, Vec<(String, Square)>)>,
     unit: usize,
     wanted: u32,
-) -> Markup {
+) -> Html {
     html! {
         div class="zones" {
             @for (zone, squares) in zones {
@@ -200,12 +196,12 @@ pub(super) fn bands(
     }
 }
 
-fn one_pool(ctx: &PageContext, pool: &Pool, params: &FleetParams, unit: usize) -> Markup {
+fn one_pool(ctx: &PageContext, pool: &Pool, params: &FleetParams, unit: usize) -> Html {
     let name = pool.name.as_str();
     let only_trouble = params.only == "trouble";
     let zones = zones(ctx, name, only_trouble);
     if only_trouble && zones.is_empty() {
-        return Markup::default();
+        return Html::default();
     }
     let (size, wanted) = ctx.fleet.pool_size(pool);
     let short = wanted.saturating_sub(size);
@@ -242,7 +238,7 @@ fn one_pool(ctx: &PageContext, pool: &Pool, params: &FleetParams, unit: usize) -
 }
 
 /// Renders the reason for a pool's current size.
-pub(super) fn state_of(ctx: &PageContext, pool: &Pool, short: u32) -> Markup {
+pub(super) fn state_of(ctx: &PageContext, pool: &Pool, short: u32) -> Html {
     html! {
         @let out = ctx.counts(ctx.fleet.nodes_in_pool(pool.name.as_str())).count(NodeState::is_out_of_service);
         @if out > 0 { b class="warn" { (counted(out as usize, "node is", "nodes are")) " out of service. " } }
@@ -256,10 +252,10 @@ pub(super) fn state_of(ctx: &PageContext, pool: &Pool, short: u32) -> Markup {
 }
 
 /// Renders the section for nodes that belong to no pool.
-fn standalone(ctx: &PageContext, params: &FleetParams, unit: usize) -> Markup {
+fn standalone(ctx: &PageContext, params: &FleetParams, unit: usize) -> Html {
     let zones = zones_of_standalone(ctx, params.only == "trouble");
     if zones.is_empty() {
-        return Markup::default();
+        return Html::default();
     }
     html! {
         section class="pool" {
@@ -289,7 +285,7 @@ fn by_rack(ctx: &PageContext) -> Zones {
     all
 }
 
-fn groups(all: &Zones, unknown: &str, unit: usize) -> Markup {
+fn groups(all: &Zones, unknown: &str, unit: usize) -> Html {
     html! {
         @for (zone, squares) in all {
             section class="pool" {
@@ -300,7 +296,7 @@ fn groups(all: &Zones, unknown: &str, unit: usize) -> Markup {
     }
 }
 
-fn legend() -> Markup {
+fn legend() -> Html {
     let entry = |letters: &[&str], word: &str| {
         html! { span { span class="sq" { @for letter in letters { i class=(letter) {} } } (word) } }
     };
@@ -314,7 +310,7 @@ fn legend() -> Markup {
 }
 
 /// Renders the getting-started page for a fleet without pools or nodes.
-fn empty(ctx: &PageContext, group: &ListReplicasResponse) -> Markup {
+fn empty(ctx: &PageContext, group: &ListReplicasResponse) -> Html {
     let file = "providers:\n  cloud: {type: lambda, region: us-east-1}\npools:\n  training:\n    provider: cloud\n    \
                 instance_type: h100-8x\n    ssh_keys: [ops]\n    min_nodes: 1\n    max_nodes: 4";
     let main = html! {

@@ -1,6 +1,6 @@
 //! The common markup of forms that make changes, and the query that names their subject.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use serde::Deserialize;
 
 use super::page::PageContext;
@@ -11,7 +11,7 @@ use super::page::PageContext;
 /// submission"), so the first button is a hidden no-op: the method `dialog` sends no request ("Form
 /// submission algorithm"). A disabled button would not be enough, because Chromium skips it when
 /// Enter is pressed on a checkbox.
-pub(super) fn action_form(ctx: &PageContext, id: &str, url: &str, fields: &Markup) -> Markup {
+pub(super) fn action_form(ctx: &PageContext, id: &str, url: &str, fields: &Html) -> Html {
     html! {
         form class="stack" id=(id) action=(url) method="post" {
             button class="hidden" formmethod="dialog" formnovalidate tabindex="-1" aria-hidden="true" {}
@@ -23,7 +23,7 @@ pub(super) fn action_form(ctx: &PageContext, id: &str, url: &str, fields: &Marku
 }
 
 /// Wraps `fields` in a fieldset that is disabled for viewers, and while no leader is known.
-pub(super) fn fieldset(ctx: &PageContext, fields: &Markup) -> Markup {
+pub(super) fn fieldset(ctx: &PageContext, fields: &Html) -> Html {
     html! { fieldset disabled[!ctx.has_leader() || !ctx.can_change()] { (fields) } }
 }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use navarch_fleet::LogTime;
 use navarch_util::{one_line, plural};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
@@ -13,7 +13,7 @@ pub(super) use crate::durations::span;
 const IN_QUERY: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
 
 /// Renders untrusted text with control characters removed and its text direction isolated.
-pub(super) fn untrusted(text: &str) -> Markup {
+pub(super) fn untrusted(text: &str) -> Html {
     html! { bdi { (clean(text)) } }
 }
 
@@ -91,7 +91,7 @@ pub(super) fn ago(at: &prost_types::Timestamp, now: LogTime) -> String {
 }
 
 /// Renders an event subject as a link to its page or to its events.
-pub(super) fn about(subject: &str) -> Markup {
+pub(super) fn about(subject: &str) -> Html {
     match subject.split_once('/') {
         Some(("node", id)) => html! { a href=(node_url(id)) { (untrusted(id)) } },
         Some(("incident", id)) => html! { a href=(incident_url(id)) { (untrusted(id)) } },

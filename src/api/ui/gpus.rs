@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, fmt::Write as _};
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use navarch_fleet::{LogTime, Node};
 use navarch_proto::api::{GetNodeMetricsResponse, GpuIncidentKind, GpuInfo, GpuMetrics};
 
@@ -18,7 +18,7 @@ const UNIT_MS: u64 = 600_000;
 /// The full scale of the power bar, which is about the maximum draw of a current GPU.
 const MAX_WATTS: i32 = 700;
 
-pub(super) fn gpus(ctx: &PageContext, node: &Node, metrics: &GetNodeMetricsResponse) -> Markup {
+pub(super) fn gpus(ctx: &PageContext, node: &Node, metrics: &GetNodeMetricsResponse) -> Html {
     let known = metrics.metrics.clone().unwrap_or_default().gpu_metrics;
     let at = metrics
         .reported_at
@@ -53,7 +53,7 @@ pub(super) fn gpus(ctx: &PageContext, node: &Node, metrics: &GetNodeMetricsRespo
     }
 }
 
-fn row(gpu: &GpuInfo, gpu_metrics: Option<&GpuMetrics>, week: &Week, now: LogTime) -> Markup {
+fn row(gpu: &GpuInfo, gpu_metrics: Option<&GpuMetrics>, week: &Week, now: LogTime) -> Html {
     let cell = |name: &str, text: Option<(String, &str, i64)>| {
         html! { td data-l=(name) { @match text {
             Some((text, unit, percent)) => { (text) " " span class="unit" { (unit) } (bar(u32::try_from(percent.max(0)).unwrap_or(100))) },
@@ -128,7 +128,7 @@ impl Week {
         week
     }
 
-    fn timeline(&self, now: LogTime) -> Markup {
+    fn timeline(&self, now: LogTime) -> Html {
         let midnight = now.as_ms() % 86_400_000 / UNIT_MS;
         let mut days = String::new();
         for day in 0..7 {
@@ -144,7 +144,7 @@ impl Week {
 }
 
 /// Labels each day of the timeline at its midnight, UTC.
-fn day_labels(now: LogTime) -> Markup {
+fn day_labels(now: LogTime) -> Html {
     // The weekday names start with Thursday, because days are counted from Thursday, 1 January
     // 1970.
     const NAMES: [&str; 7] = ["Thu", "Fri", "Sat", "Sun", "Mon", "Tue", "Wed"];

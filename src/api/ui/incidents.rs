@@ -7,7 +7,7 @@ use axum::{
     http::{HeaderMap, Uri, header},
     response::{IntoResponse as _, Response},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 use navarch_fleet::{Feature, IncidentClass, incident_text as text};
 use navarch_proto::api::{Incident, ListIncidentsRequest};
 use serde::Deserialize;
@@ -83,13 +83,13 @@ pub(super) async fn show_list(
     uri: Uri,
     headers: HeaderMap,
     Query(filter): Query<Filter>,
-) -> Result<Markup, Response> {
+) -> Result<Html, Response> {
     let ctx = ui.page_context(&headers, &uri)?;
     let rendered = ui.dispatcher.run_offloaded(move || render_list(&ctx, &filter)).await;
     rendered.and_then(|page| page).map_err(|status| failed(&status))
 }
 
-fn render_list(ctx: &PageContext, filter: &Filter) -> Result<Markup, Status> {
+fn render_list(ctx: &PageContext, filter: &Filter) -> Result<Html, Status> {
     require_level(ctx)?;
     let found = list(&ctx.fleet, &filter.to_request(), ctx.now)?;
     let open = ListIncidentsRequest { only_open: true, ..ListIncidentsRequest::default() };
@@ -117,7 +117,7 @@ fn render_list(ctx: &PageContext, filter: &Filter) -> Result<Markup, Status> {
     Ok(page(ctx, "Incidents", "/ui/incidents", &main))
 }
 
-fn form(filter: &Filter) -> Markup {
+fn form(filter: &Filter) -> Html {
     let field = |label: &str, name: &str, value: &str, example: &str| {
         html! { label { (label) input name=(name) value=(clean(value)) placeholder=(example) autocomplete="off"; } }
     };
@@ -155,7 +155,7 @@ fn losses(one: &Incident) -> [String; 3] {
     all.map(|value| if is_unknown { "unknown".to_owned() } else { value })
 }
 
-fn state(one: &Incident) -> Markup {
+fn state(one: &Incident) -> Html {
     let class = match one.ended_at {
         Some(_) => "pill",
         None if IncidentClass::of(one).is_failure() => "pill bad",
@@ -165,11 +165,11 @@ fn state(one: &Incident) -> Markup {
 }
 
 /// Renders the node's ID, as a link if the node still has a page.
-fn node(ctx: &PageContext, id: &str) -> Markup {
+fn node(ctx: &PageContext, id: &str) -> Html {
     html! { @if ctx.fleet.node(id).is_some() { a href=(node_url(id)) { (untrusted(id)) } } @else { (untrusted(id)) } }
 }
 
-fn table(ctx: &PageContext, incidents: &[Incident]) -> Markup {
+fn table(ctx: &PageContext, incidents: &[Incident]) -> Html {
     let headers = ["Incident", "Node", "State", "Started", "Downtime", "GPU-hours", "Fault"];
     html! {
         table class="incidents" {
@@ -195,7 +195,7 @@ fn table(ctx: &PageContext, incidents: &[Incident]) -> Markup {
 }
 
 /// Renders a node's latest incidents, for its page.
-pub(super) fn of_node(ctx: &PageContext, id: &str) -> Markup {
+pub(super) fn of_node(ctx: &PageContext, id: &str) -> Html {
     let filter = ListIncidentsRequest { subject: id.to_owned(), ..ListIncidentsRequest::default() };
     let ids = ctx.fleet.find_incidents(&filter, RECENT);
     html! {
@@ -210,7 +210,7 @@ pub(super) fn of_node(ctx: &PageContext, id: &str) -> Markup {
     }
 }
 
-fn time(at: &prost_types::Timestamp) -> Markup {
+fn time(at: &prost_types::Timestamp) -> Html {
     let (date, clock, whole) = date_and_time(at);
     html! { time datetime=(whole) { (date) " " (clock) } }
 }
@@ -220,7 +220,7 @@ pub(super) async fn show_one(
     uri: Uri,
     headers: HeaderMap,
     Query(named): Query<Named>,
-) -> Result<Markup, Response> {
+) -> Result<Html, Response> {
     let ctx = ui.page_context(&headers, &uri)?;
     let one = find(&ctx.fleet, &named.id, ctx.now).map_err(|status| failed(&status))?;
     let ticket = ticket(&ctx, one.clone()).map_err(|status| failed(&status))?;
@@ -288,7 +288,7 @@ pub(super) async fn download_ticket(
     Ok(([(header::CONTENT_DISPOSITION, file)], text).into_response())
 }
 
-fn facts(ctx: &PageContext, one: &Incident) -> Markup {
+fn facts(ctx: &PageContext, one: &Incident) -> Html {
     html! {
         section class="card" id="facts" data-live {
             header { h2 { "Details" } }

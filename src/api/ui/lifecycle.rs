@@ -1,6 +1,6 @@
 //! The card of a node's page that shows the details of its state, and its operation's buttons.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use navarch_fleet::{Cause, Mode, Node, Operation, OperationState};
 use navarch_proto::api::Finding;
 
@@ -12,7 +12,7 @@ use super::{
 use crate::sentences::capitalized;
 
 /// Renders the card, with the same text as `navarch explain node`.
-pub(super) fn card(ctx: &PageContext, node: &Node, details: &[Finding]) -> Markup {
+pub(super) fn card(ctx: &PageContext, node: &Node, details: &[Finding]) -> Html {
     // The page has its own cards for these.
     let is_new =
         |one: &&Finding| !matches!(one.topic.as_str(), "instance" | "location" | "incident");
@@ -28,7 +28,7 @@ pub(super) fn card(ctx: &PageContext, node: &Node, details: &[Finding]) -> Marku
     }
 }
 
-pub(super) fn list(findings: &[Finding]) -> Markup {
+pub(super) fn list(findings: &[Finding]) -> Html {
     html! { @if !findings.is_empty() {
         dl class="facts" { @for one in findings { dt { (capitalized(&one.topic)) } dd { (untrusted(&one.text)) } } }
     } }
@@ -36,12 +36,12 @@ pub(super) fn list(findings: &[Finding]) -> Markup {
 
 /// Renders the buttons for the node's current operation, or for its last operation if none is in
 /// progress.
-fn actions(ctx: &PageContext, node: &Node) -> Markup {
+fn actions(ctx: &PageContext, node: &Node) -> Html {
     let last = || ctx.fleet.finished_operations().rfind(|one| one.node_id == node.id);
     let operation = node.operation().or_else(|| last().map(|one| &**one));
     let is_leaving =
         node.is_gone() || ctx.fleet.instance_of(node).is_some_and(|one| !one.is_live());
-    let Some(operation) = operation.filter(|_| !is_leaving) else { return Markup::default() };
+    let Some(operation) = operation.filter(|_| !is_leaving) else { return Html::default() };
     let can_cancel = operation.finished_at.is_none()
         && operation.cause != Cause::Interruption
         && ctx.fleet.mode_of(node) != Mode::Observe;

@@ -67,7 +67,7 @@ use axum::{
     response::{IntoResponse as _, Redirect, Response},
     routing::get,
 };
-use maud::Markup;
+use maud::Html;
 use navarch_proto::api::{GetNodeMetricsRequest, GetNodeMetricsResponse};
 use tonic::Status;
 
@@ -170,7 +170,7 @@ async fn show_pool(
     uri: Uri,
     headers: HeaderMap,
     Query(named): Query<Named>,
-) -> Result<Markup, Response> {
+) -> Result<Html, Response> {
     let ctx = ui.page_context(&headers, &uri)?;
     let pool = ctx.fleet.pool(&named.name).cloned();
     let pool = pool.ok_or_else(|| not_found_page("pool", &named.name))?;
@@ -182,7 +182,7 @@ async fn show_node(
     uri: Uri,
     headers: HeaderMap,
     Query(named): Query<Named>,
-) -> Result<Markup, Response> {
+) -> Result<Html, Response> {
     let ctx = ui.page_context(&headers, &uri)?;
     let node = ctx.fleet.node(&named.id).cloned();
     let node = node.ok_or_else(|| not_found_page("node", &named.id))?;
@@ -199,7 +199,7 @@ async fn show_journal(
     uri: Uri,
     headers: HeaderMap,
     filter: Query<events::Filter>,
-) -> Result<Markup, Response> {
+) -> Result<Html, Response> {
     Ok(events::journal(&ui.page_context(&headers, &uri)?, filter))
 }
 
@@ -207,7 +207,7 @@ async fn show_replicas(
     State(ui): State<Arc<Ui>>,
     uri: Uri,
     headers: HeaderMap,
-) -> Result<Markup, Response> {
+) -> Result<Html, Response> {
     let ctx = ui.page_context(&headers, &uri)?;
     Ok(replicas::replicas(&ctx, &replicas::list(&ui, &ctx).await))
 }

@@ -1,4 +1,4 @@
-use maud::{Markup, html};
+use maud::{Html, html};
 use navarch_fleet::{EventKind, LogTime, Mode, Node, NodeState, SchedulingState};
 use navarch_proto::api::{CommandInfo, GetNodeMetricsResponse};
 
@@ -13,7 +13,7 @@ use super::{
 };
 use crate::{operator::explain_node, sentences::plain_sentence};
 
-pub(super) fn node(ctx: &PageContext, node: &Node, metrics: &GetNodeMetricsResponse) -> Markup {
+pub(super) fn node(ctx: &PageContext, node: &Node, metrics: &GetNodeMetricsResponse) -> Html {
     let id = node.id.as_str();
     let (square, state) = (Square::of(node, ctx), ctx.state(node));
     let pool = node.pool.as_ref().map(|pool| pool.as_str());
@@ -60,7 +60,7 @@ pub(super) fn node(ctx: &PageContext, node: &Node, metrics: &GetNodeMetricsRespo
 }
 
 /// Describes whether the node accepts work, and if not, why.
-fn condition(ctx: &PageContext, node: &Node, square: Square, cause: &str) -> Markup {
+fn condition(ctx: &PageContext, node: &Node, square: Square, cause: &str) -> Html {
     let is_replaced = ctx.fleet.instance_of(node).is_some_and(|one| one.replaced_by.is_some());
     html! {
         @if node.is_gone() { "The node accepts no work." }
@@ -76,14 +76,14 @@ fn condition(ctx: &PageContext, node: &Node, square: Square, cause: &str) -> Mar
 
 /// Shows the health failure that the node's last uncordon cleared. A fault such as an XID is
 /// reported only once, so later healthy reports do not prove that it is gone.
-fn cleared_verdict(ctx: &PageContext, node: &Node) -> Markup {
+fn cleared_verdict(ctx: &PageContext, node: &Node) -> Html {
     let (subject, scope) = (format!("node/{}", node.id), ctx.principal.scope());
     let uncordons = ctx.fleet.events_since(0, usize::MAX).filter(|event| {
         event.kind == EventKind::NodeUncordoned.as_str()
             && event.subject == subject
             && scope.has(&event.pool)
     });
-    let Some(event) = uncordons.last() else { return Markup::default() };
+    let Some(event) = uncordons.last() else { return Html::default() };
     let at = LogTime::from_ms(event.time.as_ref().map_or(0, navarch_proto::timestamp::to_unix_ms));
     html! {
         @if let Some(rule) = event.changes.iter().find(|change| change.field == "rule") {
@@ -94,7 +94,7 @@ fn cleared_verdict(ctx: &PageContext, node: &Node) -> Markup {
     }
 }
 
-fn actions(ctx: &PageContext, node: &Node) -> Markup {
+fn actions(ctx: &PageContext, node: &Node) -> Html {
     let id = node.id.as_str();
     let is_active = matches!(node.administrative, SchedulingState::Active) && !node.health.latched;
     // Offer a cordon even if a fault or an operation has already cordoned the node, because an
@@ -133,7 +133,7 @@ fn actions(ctx: &PageContext, node: &Node) -> Markup {
     }
 }
 
-fn facts(ctx: &PageContext, node: &Node) -> Markup {
+fn facts(ctx: &PageContext, node: &Node) -> Html {
     let inventory = node.inventory();
     let metadata = inventory.metadata.unwrap_or_default();
     let instance = ctx.fleet.instance_of(node);
@@ -165,7 +165,7 @@ fn facts(ctx: &PageContext, node: &Node) -> Markup {
     }
 }
 
-fn commands(ctx: &PageContext, id: &str) -> Markup {
+fn commands(ctx: &PageContext, id: &str) -> Html {
     let commands: Vec<CommandInfo> =
         ctx.fleet.commands_of(id).iter().rev().take(10).map(|one| one.to_info()).collect();
     html! {

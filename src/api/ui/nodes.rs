@@ -7,7 +7,7 @@ use axum::{
     http::{HeaderMap, Uri},
     response::Response,
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 use navarch_fleet::Node;
 
 use super::{
@@ -30,7 +30,7 @@ pub(super) async fn show(
     uri: Uri,
     headers: HeaderMap,
     Query(filter): Query<NodeFilter>,
-) -> Result<Markup, Response> {
+) -> Result<Html, Response> {
     let ctx = ui.page_context(&headers, &uri)?;
     filter.check_size().map_err(|status| failed(&status))?;
     ui.dispatcher
@@ -39,7 +39,7 @@ pub(super) async fn show(
         .map_err(|status| failed(&status))
 }
 
-fn render(ctx: &PageContext, mut filter: NodeFilter) -> Markup {
+fn render(ctx: &PageContext, mut filter: NodeFilter) -> Html {
     let nodes = filter.select(ctx);
     let last = nodes.len().saturating_sub(1) / PAGE;
     filter.page = filter.page.min(last);
@@ -72,7 +72,7 @@ fn render(ctx: &PageContext, mut filter: NodeFilter) -> Markup {
     page(ctx, "Nodes", "/ui/nodes", &main)
 }
 
-fn search(ctx: &PageContext, filter: &NodeFilter) -> Markup {
+fn search(ctx: &PageContext, filter: &NodeFilter) -> Html {
     let mut pools: std::collections::BTreeSet<_> =
         ctx.fleet.nodes().map(|node| pool_of(node)).collect();
     pools.insert(&filter.pool);
@@ -97,7 +97,7 @@ fn search(ctx: &PageContext, filter: &NodeFilter) -> Markup {
     }
 }
 
-fn actions(ctx: &PageContext, filter: &NodeFilter, count: usize) -> Markup {
+fn actions(ctx: &PageContext, filter: &NodeFilter, count: usize) -> Html {
     let fields = html! {
         select name="action" aria-label="Action" { @for (action, label) in ACTIONS { option value=(action) { (label) } } }
         button name="do" value="selected" { "Selected nodes…" }
@@ -107,7 +107,7 @@ fn actions(ctx: &PageContext, filter: &NodeFilter, count: usize) -> Markup {
     action_form(ctx, "bulk", &filter.url(), &fields)
 }
 
-fn headings(filter: &NodeFilter) -> Markup {
+fn headings(filter: &NodeFilter) -> Html {
     let current = if filter.sort.is_empty() { "state" } else { &filter.sort };
     html! {
         thead { tr {
@@ -122,7 +122,7 @@ fn headings(filter: &NodeFilter) -> Markup {
     }
 }
 
-fn row(ctx: &PageContext, node: &Node) -> Markup {
+fn row(ctx: &PageContext, node: &Node) -> Html {
     let (id, square, pool) = (node.id.as_str(), ctx.square(node), pool_of(node));
     html! {
         tr {

@@ -7,7 +7,7 @@ use axum::{
     http::{HeaderMap, Uri},
     response::Response,
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 use navarch_fleet::{Operation, OperationState};
 use navarch_proto::api::OperationInfo;
 
@@ -26,12 +26,12 @@ pub(super) async fn show(
     State(ui): State<Arc<Ui>>,
     uri: Uri,
     headers: HeaderMap,
-) -> Result<Markup, Response> {
+) -> Result<Html, Response> {
     let ctx = ui.page_context(&headers, &uri)?;
     ui.dispatcher.run_offloaded(move || render(&ctx)).await.map_err(|status| failed(&status))
 }
 
-fn render(ctx: &PageContext) -> Markup {
+fn render(ctx: &PageContext) -> Html {
     let mut current: Vec<_> = ctx.fleet.operations().map(|(_, one)| one).collect();
     current.sort_by_key(|one| (one.state != OperationState::Blocked, one.id));
     let finished: Vec<_> = ctx.fleet.finished_operations().rev().map(|one| &**one).collect();
@@ -47,7 +47,7 @@ fn render(ctx: &PageContext) -> Markup {
     page(ctx, "Operations", "/ui/operations", &main)
 }
 
-fn table(ctx: &PageContext, id: &str, title: &str, operations: &[&Operation]) -> Markup {
+fn table(ctx: &PageContext, id: &str, title: &str, operations: &[&Operation]) -> Html {
     let mut gate = ctx.fleet.gate(ctx.now);
     html! {
         section class="card" id=(id) data-live {
@@ -65,7 +65,7 @@ fn table(ctx: &PageContext, id: &str, title: &str, operations: &[&Operation]) ->
     }
 }
 
-fn row(ctx: &PageContext, info: &OperationInfo) -> Markup {
+fn row(ctx: &PageContext, info: &OperationInfo) -> Html {
     html! {
         tr class=[matches!(&*info.state, "blocked" | "failed").then_some("hot")] {
             td { b { (info.id) } }

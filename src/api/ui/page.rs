@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{DOCTYPE, Html, html};
 use navarch_fleet::{FleetState, LogTime, Node, NodeNumber, NodeState, Problem, ProblemKind};
 use navarch_store::View;
 
@@ -79,7 +79,7 @@ impl PageContext {
     }
 
     /// Renders the banners, except those of the breakers that the page lists as problems.
-    fn banners(&self, listed: &[Problem]) -> Markup {
+    fn banners(&self, listed: &[Problem]) -> Html {
         let status = self.api.replica().status();
         let open = self.fleet.breakers().filter(|(key, breaker)| {
             let own = Problem::new(ProblemKind::Breaker, &key.to_string(), "", "").key;
@@ -118,7 +118,7 @@ impl PageContext {
 }
 
 /// Renders a complete page with navigation, banners and footer.
-pub(super) fn page(ctx: &PageContext, title: &str, current: &str, main: &Markup) -> Markup {
+pub(super) fn page(ctx: &PageContext, title: &str, current: &str, main: &Html) -> Html {
     page_with_problems(ctx, title, current, main, &[])
 }
 
@@ -127,9 +127,9 @@ pub(super) fn page_with_problems(
     ctx: &PageContext,
     title: &str,
     current: &str,
-    main: &Markup,
+    main: &Html,
     problems: &[Problem],
-) -> Markup {
+) -> Html {
     let status = ctx.api.replica().status();
     let link = |path: &str, name: &str| {
         let is_current = (path == current).then_some("page");
@@ -144,7 +144,7 @@ pub(super) fn page_with_problems(
             a class="skip" href="#main" { "Skip to content" }
             header class="top" {
                 div {
-                    a class="brand" href="/ui/" { (PreEscaped(LOGO)) "Navarch" }
+                    a class="brand" href="/ui/" { (Html::from_already_escaped_const(LOGO)) "Navarch" }
                     nav aria-label="Main navigation" {
                         (link("/ui/", "Fleet")) (link("/ui/nodes", "Nodes")) (link("/ui/operations", "Operations"))
                     @if ctx.fleet.supports(navarch_fleet::Feature::Incidents) {
@@ -182,17 +182,17 @@ pub(super) fn page_with_problems(
 }
 
 /// Renders a page without navigation or fleet data, for sign-in, confirmations and errors.
-pub(super) fn bare(title: &str, main: &Markup) -> Markup {
+pub(super) fn bare(title: &str, main: &Html) -> Html {
     html! {
         (head(title))
         body {
-            header class="top" { div { a class="brand" href="/ui/" { (PreEscaped(LOGO)) "Navarch" } } }
+            header class="top" { div { a class="brand" href="/ui/" { (Html::from_already_escaped_const(LOGO)) "Navarch" } } }
             main id="main" { (main) }
         }
     }
 }
 
-fn head(title: &str) -> Markup {
+fn head(title: &str) -> Html {
     html! {
         (DOCTYPE)
         html lang="en";
@@ -207,7 +207,7 @@ fn head(title: &str) -> Markup {
 }
 
 /// Renders the latest notable events about `subject`, or about the whole fleet if it is empty.
-pub(super) fn recent_events(ctx: &PageContext, subject: &str, most: usize) -> Markup {
+pub(super) fn recent_events(ctx: &PageContext, subject: &str, most: usize) -> Html {
     let events: Vec<_> = ctx.fleet.events_since(0, usize::MAX).collect();
     let scope = ctx.principal.scope();
     let (today, ..) = super::format::date_and_time(&ctx.now.to_timestamp());

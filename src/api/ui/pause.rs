@@ -1,6 +1,6 @@
 //! The banner and the button of the fleet-wide pause.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 
 use super::{
     form::action_form,
@@ -9,7 +9,7 @@ use super::{
 };
 
 /// Renders the banner that every page has while the fleet is paused.
-pub(super) fn banner(ctx: &PageContext) -> Markup {
+pub(super) fn banner(ctx: &PageContext) -> Html {
     html! {
         @if let Some(pause) = ctx.fleet.fleet_pause() {
             p class="banner" role="status" {
@@ -28,7 +28,7 @@ pub(super) fn banner(ctx: &PageContext) -> Markup {
 }
 
 /// Renders the form that pauses or resumes the fleet, for a caller that may do so.
-pub(super) fn button(ctx: &PageContext) -> Markup {
+pub(super) fn button(ctx: &PageContext) -> Html {
     let is_paused = ctx.fleet.fleet_pause().is_some();
     let (action, label) = if is_paused { ("resume", "Resume") } else { ("pause", "Pause") };
     let fields = html! {

@@ -1,4 +1,4 @@
-use maud::{Markup, html};
+use maud::{Html, html};
 use navarch_fleet::Pool;
 
 use super::{
@@ -10,7 +10,7 @@ use super::{
     square::unit,
 };
 
-pub(super) fn pool(ctx: &PageContext, pool: &Pool, by_topology: bool) -> Markup {
+pub(super) fn pool(ctx: &PageContext, pool: &Pool, by_topology: bool) -> Html {
     let name = pool.name.as_str();
     let info = crate::pool_info::info(&ctx.fleet, &ctx.api.liveness, pool, ctx.now);
     let short = ctx.fleet.wanted_size(pool).saturating_sub(info.size);
@@ -71,7 +71,7 @@ pub(super) fn pool(ctx: &PageContext, pool: &Pool, by_topology: bool) -> Markup 
     page(ctx, name, "/ui/", &main)
 }
 
-fn actions(ctx: &PageContext, info: &navarch_proto::api::PoolInfo) -> Markup {
+fn actions(ctx: &PageContext, info: &navarch_proto::api::PoolInfo) -> Html {
     let name = &info.name;
     let pause =
         if info.pool_paused { ("resume", "Resume the pool") } else { ("pause", "Pause the pool") };
@@ -92,7 +92,7 @@ fn actions(ctx: &PageContext, info: &navarch_proto::api::PoolInfo) -> Markup {
     }
 }
 
-fn costs(ctx: &PageContext, name: &str) -> Markup {
+fn costs(ctx: &PageContext, name: &str) -> Html {
     let cost = crate::unpriced::HourlyCost::of_pool(&ctx.fleet, name);
     let spent = ctx.fleet.spent_this_month(name, ctx.now);
     let spares = ctx

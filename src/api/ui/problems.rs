@@ -1,6 +1,6 @@
 //! The list of problems, with the buttons for their remedies and their acknowledgment.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use navarch_fleet::{Feature, LogTime, Problem, ProblemKind, RepairAction, Severity};
 
 use super::{
@@ -24,7 +24,7 @@ const DURATIONS: [(u32, &str); 4] =
     [(24, "24 hours"), (4, "4 hours"), (168, "7 days"), (720, "30 days")];
 
 /// Renders the card. `shows_all` lifts the limit on the number of problems.
-pub(super) fn card(ctx: &PageContext, problems: &ProblemList, shows_all: bool) -> Markup {
+pub(super) fn card(ctx: &PageContext, problems: &ProblemList, shows_all: bool) -> Html {
     let limit = if shows_all { MAX_PROBLEMS } else { MAX_LISTED };
     let more = problems.all.len().saturating_sub(limit);
     html! {
@@ -37,7 +37,7 @@ pub(super) fn card(ctx: &PageContext, problems: &ProblemList, shows_all: bool) -
     }
 }
 
-fn entry(ctx: &PageContext, problem: &Problem) -> Markup {
+fn entry(ctx: &PageContext, problem: &Problem) -> Html {
     let Problem { subject, nodes, acknowledgment, .. } = problem;
     let (class, severity) = match problem.severity() {
         _ if acknowledgment.is_some() => ("pill", "acknowledged"),
@@ -72,7 +72,7 @@ fn entry(ctx: &PageContext, problem: &Problem) -> Markup {
 }
 
 /// Renders the link to the page on which the problem is solved. The link itself changes nothing.
-fn remedy(ctx: &PageContext, problem: &Problem) -> Markup {
+fn remedy(ctx: &PageContext, problem: &Problem) -> Html {
     let node = problem.subject.strip_prefix("node/").and_then(|id| ctx.fleet.node(id));
     let incident = node.and_then(|node| ctx.fleet.open_incident_id(node.id.as_str()));
     let is_broken = matches!(problem.kind, ProblemKind::NoRepair | ProblemKind::NeedsReplacement);
@@ -100,18 +100,18 @@ fn remedy(ctx: &PageContext, problem: &Problem) -> Markup {
         _ if problem.next.starts_with("navarch replica") => {
             ("/ui/replicas".to_owned(), "Show the replicas")
         }
-        _ => return Markup::default(),
+        _ => return Html::default(),
     };
     html! { a class="button main" href=(url) { (label) } }
 }
 
 /// Renders the form that acknowledges a problem or takes that back, for a caller that may do so.
-fn acknowledge(ctx: &PageContext, problem: &Problem) -> Markup {
+fn acknowledge(ctx: &PageContext, problem: &Problem) -> Html {
     let scope = ctx.principal.scope();
     let is_own =
         scope.is_all() || ctx.fleet.pool_of(&problem.subject).is_some_and(|pool| scope.has(pool));
     if !ctx.can_change() || !is_own || !ctx.fleet.supports(Feature::Acknowledgments) {
-        return Markup::default();
+        return Html::default();
     }
     let is_new = problem.acknowledgment.is_none();
     let (action, label) =

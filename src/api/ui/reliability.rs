@@ -7,7 +7,7 @@ use axum::{
     http::{HeaderMap, Uri},
     response::Response,
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 use navarch_fleet::{IncidentClass, ReliabilityGroup, incident_text as text};
 use navarch_proto::api::{
     GetReliabilityRequest, GetReliabilityResponse, ReliabilityInterval, ReliabilityRow,
@@ -77,7 +77,7 @@ pub(super) async fn show(
     uri: Uri,
     headers: HeaderMap,
     Query(filter): Query<Filter>,
-) -> Result<Markup, Response> {
+) -> Result<Html, Response> {
     let ctx = ui.page_context(&headers, &uri)?;
     let rendered = ui.dispatcher.run_offloaded(move || render(&ctx, &filter)).await;
     rendered.and_then(|page| page).map_err(|status| failed(&status))
@@ -88,7 +88,7 @@ fn minute(at: Option<Timestamp>) -> String {
     format!("{date} {}", time.get(..5).unwrap_or_default())
 }
 
-fn render(ctx: &PageContext, filter: &Filter) -> Result<Markup, Status> {
+fn render(ctx: &PageContext, filter: &Filter) -> Result<Html, Status> {
     require_level(ctx)?;
     let report = report(&ctx.fleet, &filter.to_request(ctx)?, ctx.now)?;
     let total = report.total.clone().unwrap_or_default();
@@ -116,7 +116,7 @@ fn render(ctx: &PageContext, filter: &Filter) -> Result<Markup, Status> {
     Ok(page(ctx, "Reliability", "/ui/reliability", &main))
 }
 
-fn form(filter: &Filter, by: &str) -> Markup {
+fn form(filter: &Filter, by: &str) -> Html {
     let mut periods = PERIODS;
     periods.sort_unstable();
     let chosen = filter.hours.unwrap_or(PERIODS[0].0);
@@ -150,7 +150,7 @@ fn axis_top(value: f64, least: f64) -> f64 {
     tops.find(|top| *top >= value).unwrap_or(10.0 * unit)
 }
 
-fn charts(report: &GetReliabilityResponse) -> Markup {
+fn charts(report: &GetReliabilityResponse) -> Html {
     let down = |one: &ReliabilityInterval| {
         let share = 100.0 - one.availability_percent.unwrap_or(100.0);
         (share * (1.0 - one.unobserved_percent / 100.0), one.unobserved_percent)
@@ -173,7 +173,7 @@ fn plot(
     caption: &str,
     least: f64,
     value: fn(&ReliabilityInterval) -> (f64, f64),
-) -> Markup {
+) -> Html {
     let most =
         report.intervals.iter().map(value).map(|(known, gray)| known + gray).fold(0.0, f64::max);
     let top = axis_top(most, least);
@@ -228,8 +228,8 @@ fn cells(row: &ReliabilityRow) -> Vec<(&'static str, String)> {
     ]
 }
 
-fn rows(report: &GetReliabilityResponse, total: &ReliabilityRow) -> Markup {
-    let line = |row: &ReliabilityRow, name: Markup| {
+fn rows(report: &GetReliabilityResponse, total: &ReliabilityRow) -> Html {
+    let line = |row: &ReliabilityRow, name: Html| {
         let shortfall = row.shortfall_node_hours.filter(|hours| *hours > 0.0);
         html! { tr class=[shortfall.map(|_| "hot")] {
             th scope="row" class="full" {
@@ -261,7 +261,7 @@ fn rows(report: &GetReliabilityResponse, total: &ReliabilityRow) -> Markup {
     }
 }
 
-fn classes(report: &GetReliabilityResponse) -> Markup {
+fn classes(report: &GetReliabilityResponse) -> Html {
     html! {
         section class="card" id="classes" {
             header { h2 { "Time out of service" } span { "unobserved time is neither uptime nor downtime" } }
@@ -281,7 +281,7 @@ fn classes(report: &GetReliabilityResponse) -> Markup {
     }
 }
 
-fn repairs(report: &GetReliabilityResponse) -> Markup {
+fn repairs(report: &GetReliabilityResponse) -> Html {
     let labels = ["Lasted", "Failed", "Too recent", "Unknown"];
     html! {
         section class="card" id="repairs" {

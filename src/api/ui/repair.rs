@@ -7,7 +7,7 @@ use axum::{
     http::{HeaderMap, Uri},
     response::Response,
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 use navarch_fleet::{Cause, Condition, Node, RepairAction, Step};
 use serde::Deserialize;
 use tonic::Status;
@@ -60,7 +60,7 @@ fn label(node: &Node, action: RepairAction) -> &'static str {
 }
 
 /// Renders the button that opens a repair's preview.
-pub(super) fn button(node: &Node, action: RepairAction, is_main: bool) -> Markup {
+pub(super) fn button(node: &Node, action: RepairAction, is_main: bool) -> Html {
     let url = format!("/ui/repair?id={}&action={}", in_query(node.id.as_str()), action.name());
     html! { a class={ "button" @if is_main { " main" } } href=(url) { (label(node, action)) "…" } }
 }
@@ -70,7 +70,7 @@ pub(super) async fn show(
     uri: Uri,
     headers: HeaderMap,
     Query(request): Query<Request>,
-) -> Result<Markup, Response> {
+) -> Result<Html, Response> {
     let ctx = ui.page_context(&headers, &uri)?;
     let node = ctx.fleet.node(&request.id).ok_or_else(|| not_found_page("node", &request.id))?;
     let action = RepairAction::named(&request.action).ok_or_else(|| {

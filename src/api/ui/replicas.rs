@@ -1,4 +1,4 @@
-use maud::{Markup, html};
+use maud::{Html, html};
 use navarch_fleet::LogTime;
 use navarch_proto::api::{ListReplicasRequest, ListReplicasResponse, ReplicaInfo};
 
@@ -30,7 +30,7 @@ pub(super) fn leadership(group: &ListReplicasResponse) -> String {
 }
 
 /// Renders a sentence that states how many replica failures the group can tolerate.
-pub(super) fn redundancy_line(group: &ListReplicasResponse) -> Markup {
+pub(super) fn redundancy_line(group: &ListReplicasResponse) -> Html {
     let redundancy = Redundancy::of(group);
     let class = if redundancy.is_critical() { "bad" } else { "warn" };
     let class = (!redundancy.is_complete()).then_some(class);
@@ -57,7 +57,7 @@ fn title(group: &ListReplicasResponse) -> &'static str {
     }
 }
 
-pub(super) fn replicas(ctx: &PageContext, group: &ListReplicasResponse) -> Markup {
+pub(super) fn replicas(ctx: &PageContext, group: &ListReplicasResponse) -> Html {
     let status = ctx.api.replica().status();
     let backup = ctx.fleet.last_backup().map(|backup| LogTime::from_ms(backup.taken_ms));
     let title = title(group);
@@ -93,7 +93,7 @@ pub(super) fn replicas(ctx: &PageContext, group: &ListReplicasResponse) -> Marku
     page(ctx, title, "/ui/replicas", &main)
 }
 
-fn row(ctx: &PageContext, one: &ReplicaInfo, group: &ListReplicasResponse) -> Markup {
+fn row(ctx: &PageContext, one: &ReplicaInfo, group: &ListReplicasResponse) -> Html {
     let unknown = html! { span class="faint" { "unknown" } };
     let state = ReplicaState::of(one);
     let class = match state {
@@ -132,7 +132,7 @@ fn row(ctx: &PageContext, one: &ReplicaInfo, group: &ListReplicasResponse) -> Ma
 }
 
 /// Renders the security warnings. Only callers with fleet-wide scope see them.
-fn security_warnings(ctx: &PageContext) -> Markup {
+fn security_warnings(ctx: &PageContext) -> Html {
     let warnings =
         if ctx.principal.scope().is_all() { ctx.api.security_warnings() } else { Vec::new() };
     html! {

@@ -1,6 +1,6 @@
 //! The cards that show rollouts on the fleet's page and on a pool's page.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use navarch_fleet::{Rollout, RolloutState};
 use navarch_proto::api::RolloutNode;
 use navarch_rollout::{info, nodes_info, progress};
@@ -18,7 +18,7 @@ const SHOWN_FOR_MS: u64 = 86_400_000;
 const MAX_NODES: usize = 12;
 
 /// Renders the current and recent rollouts of a pool, or of the whole fleet.
-pub(super) fn cards(ctx: &PageContext, pool: Option<&str>) -> Markup {
+pub(super) fn cards(ctx: &PageContext, pool: Option<&str>) -> Html {
     let newest =
         ctx.fleet.rollouts().rev().filter(|one| pool.is_none_or(|pool| one.has_pool(pool)));
     let shown = newest.enumerate().filter(|(place, one)| {
@@ -28,7 +28,7 @@ pub(super) fn cards(ctx: &PageContext, pool: Option<&str>) -> Markup {
     html! { div id="rollouts" data-live { @for (_, rollout) in shown { (card(ctx, rollout)) } } }
 }
 
-fn card(ctx: &PageContext, rollout: &Rollout) -> Markup {
+fn card(ctx: &PageContext, rollout: &Rollout) -> Html {
     let info = info(&ctx.fleet, rollout, ctx.api.store.now());
     let (done, all) = progress(&info);
     let mut nodes = nodes_info(&ctx.fleet, rollout, ctx.now);
@@ -71,7 +71,7 @@ fn card(ctx: &PageContext, rollout: &Rollout) -> Markup {
     }
 }
 
-fn actions(ctx: &PageContext, rollout: &Rollout) -> Markup {
+fn actions(ctx: &PageContext, rollout: &Rollout) -> Html {
     let (action, label) = match rollout.state {
         RolloutState::Running => ("pause", "Pause"),
         _ => ("resume", "Resume"),

@@ -6,7 +6,7 @@ use axum::{
     http::{HeaderMap, StatusCode, Uri, header},
     response::{IntoResponse as _, Redirect, Response},
 };
-use maud::{Markup, html};
+use maud::{Html, html};
 use navarch_connect::listener::ClientAddress;
 use navarch_proto::api::{SignOutRequest, SignOutResponse};
 use serde::Deserialize;
@@ -28,7 +28,7 @@ pub(super) struct Entry {
     to: String,
 }
 
-pub(super) async fn show(State(ui): State<Arc<Ui>>, Query(entry): Query<Entry>) -> Markup {
+pub(super) async fn show(State(ui): State<Arc<Ui>>, Query(entry): Query<Entry>) -> Html {
     form(&ui, &entry.to, "")
 }
 
@@ -42,7 +42,7 @@ pub(super) fn destination(to: &str) -> &str {
     }
 }
 
-pub(super) fn form(ui: &Ui, to: &str, wrong: &str) -> Markup {
+pub(super) fn form(ui: &Ui, to: &str, wrong: &str) -> Html {
     let fleet = ui.api.store.view().fleet;
     let issuers = &fleet.settings().issuers;
     let main = html! {

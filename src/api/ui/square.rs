@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use navarch_fleet::{FleetState, Instance, InstanceState, Node, NodeState};
 
 use super::{
@@ -60,7 +60,7 @@ impl Square {
     }
 
     /// Renders a single square for use within text.
-    pub(super) fn alone(self) -> Markup {
+    pub(super) fn alone(self) -> Html {
         html! { span class="sq one" { i class=(self.letter()) {} } }
     }
 }
@@ -73,7 +73,7 @@ pub(super) fn is_booting(fleet: &FleetState, instance: &Instance) -> bool {
 }
 
 /// Renders a row of squares: one per node, or one per `unit` nodes in the same state.
-pub(super) fn band(zone: &str, squares: &[(String, Square)], unit: usize) -> Markup {
+pub(super) fn band(zone: &str, squares: &[(String, Square)], unit: usize) -> Html {
     let name = if zone.is_empty() { "nodes" } else { zone };
     html! {
         div class=(width(squares.len().div_ceil(unit))) role="group" aria-label=(name) {
@@ -90,7 +90,7 @@ pub(super) fn band(zone: &str, squares: &[(String, Square)], unit: usize) -> Mar
     }
 }
 
-fn one(id: &str, square: Square) -> Markup {
+fn one(id: &str, square: Square) -> Html {
     if square == Square::Booting {
         return html! { a class="n" href={ "/ui/journal?subject=" (in_query(id)) } { bdi { (super::format::clean(id)) } } };
     }

@@ -1,6 +1,6 @@
 //! Renders network topology: a pool's nodes grouped by location.
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use navarch_fleet::{Domain, Node};
 use navarch_topology::{Member, neighborhoods};
 
@@ -39,7 +39,7 @@ fn member(node: &Node) -> Member<'_> {
 }
 
 /// Renders a node's location as entries of a description list.
-pub(super) fn facts(node: &Node) -> Markup {
+pub(super) fn facts(node: &Node) -> Html {
     let location = node.location().unwrap_or_default();
     let with_source = |value: &str, source: &str| {
         html! { (untrusted(value)) " " span class="faint" { "(source: " (source) ")" } }

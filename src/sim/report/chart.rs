@@ -1,6 +1,6 @@
 use std::fmt::Write as _;
 
-use maud::{Markup, html};
+use maud::{Html, html};
 use navarch_config::format_millis;
 
 use crate::run::ExecutedStep;
@@ -38,7 +38,7 @@ pub(super) struct Curve<'a> {
 
 impl Chart<'_> {
     /// Renders the chart as HTML, with a title and a legend.
-    pub(super) fn render(&self) -> Markup {
+    pub(super) fn render(&self) -> Html {
         let values = self.lines.iter().flat_map(|line| &line.points);
         let top = values.filter_map(|(_, value)| *value).fold(self.at_least, f64::max) * 1.05;
         let scale = Scale { end_ms: self.end_ms.max(1), top };
@@ -88,7 +88,7 @@ impl Scale {
         HEIGHT - BOTTOM - (HEIGHT - TOP - BOTTOM) * (value / self.top)
     }
 
-    fn axes(&self) -> Markup {
+    fn axes(&self) -> Html {
         let digits = usize::from(self.top < 20.0);
         html! {
             @for part in 0..=4_u32 {

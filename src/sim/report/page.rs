@@ -1,6 +1,6 @@
 use std::collections::BTreeSet;
 
-use maud::{DOCTYPE, Markup, PreEscaped, html};
+use maud::{DOCTYPE, Html, html};
 use navarch_config::format_millis;
 
 use super::chart::{Chart, Curve};
@@ -30,7 +30,7 @@ pub(super) fn render(full: &FullRun) -> String {
                 meta charset="utf-8";
                 meta name="viewport" content="width=device-width";
                 title { (run.scenario) }
-                style { (PreEscaped(STYLE)) }
+                style { (Html::from_already_escaped_const(STYLE)) }
             }
             body {
                 h1 { (run.scenario) }
@@ -50,7 +50,7 @@ pub(super) fn render(full: &FullRun) -> String {
     page.into_string()
 }
 
-fn summary(run: &Run) -> Markup {
+fn summary(run: &Run) -> Html {
     let passed = run.assertions.iter().filter(|one| one.passed).count();
     let (class, word) = if run.passed { ("pass", "passed") } else { ("fail", "failed") };
     html! {
@@ -65,11 +65,11 @@ fn summary(run: &Run) -> Markup {
     }
 }
 
-fn header(columns: &[&str]) -> Markup {
+fn header(columns: &[&str]) -> Html {
     html! { tr { @for column in columns { th { (column) } } } }
 }
 
-fn assertions(run: &Run) -> Markup {
+fn assertions(run: &Run) -> Html {
     html! {
         h2 { "Assertions" }
         table {
@@ -84,7 +84,7 @@ fn assertions(run: &Run) -> Markup {
     }
 }
 
-fn charts(run: &Run) -> Markup {
+fn charts(run: &Run) -> Html {
     let pools: BTreeSet<_> = run.samples.iter().flat_map(|sample| sample.pools.keys()).collect();
     let chart = |title: &str, at_least, lines| {
         Chart { title, lines, end_ms: run.duration_ms, at_least, marks: &run.timeline }.render()
@@ -112,7 +112,7 @@ fn charts(run: &Run) -> Markup {
     html! { @for chart in charts { (chart) } }
 }
 
-fn gpu_hours_lost(FullRun { run, lost, .. }: &FullRun) -> Markup {
+fn gpu_hours_lost(FullRun { run, lost, .. }: &FullRun) -> Html {
     let lines = Cause::ALL.map(|cause| {
         let points = run
             .samples
@@ -140,7 +140,7 @@ fn curve<'a>(
     Curve { name, points: points.collect() }
 }
 
-fn timeline(run: &Run) -> Markup {
+fn timeline(run: &Run) -> Html {
     html! {
         h2 { "Timeline" }
         table {
@@ -152,7 +152,7 @@ fn timeline(run: &Run) -> Markup {
     }
 }
 
-fn event_log(run: &Run) -> Markup {
+fn event_log(run: &Run) -> Html {
     html! {
         h2 { "Event log" }
         p {
