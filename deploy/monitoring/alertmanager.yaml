@@ -21,7 +21,8 @@ receivers:
       - url: https://events.pagerduty.com/v2/enqueue
         routing_key_file: /etc/alertmanager/pagerduty-key
         severity: "{{ .CommonLabels.severity }}"
-        description: "{{ range .Alerts.Firing }}{{ .Annotations.summary }} {{ end }}"
+        # PagerDuty refuses an event without a summary, also one that resolves a page. Alertmanager cuts a long one.
+        description: "{{ .CommonLabels.alertname }}: {{ range or .Alerts.Firing .Alerts }}{{ .Annotations.summary }} {{ end }}"
   - name: slack
     slack_configs:
       - api_url_file: /etc/alertmanager/slack-url

@@ -15,7 +15,7 @@ import subprocess
 from typing import Any
 
 import yaml
-from cloud_mock import Mock
+from cloud_mock import Answer, Mock, Request
 from programs import PROGRAM, Programs, Replica, free_port, kill, wait_for
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
@@ -53,12 +53,37 @@ def start_monitoring(programs: Programs, replica: str, receiver: str) -> None:
     programs.start("prometheus", [str(PROMETHEUS), *flags, "--rules.alert.resend-delay=5s"])
 
 
+def refusal(event: dict[str, Any]) -> str | None:
+    """Returns why PagerDuty refuses an event. Sources: reference/events-v2/openapiv3.json in PagerDuty/api-schema, and "Send an Alert Event" for the lengths."""
+    action, key = event.get("event_action"), event.get("dedup_key", "")
+    if action not in ("trigger", "acknowledge", "resolve") or not event.get("routing_key"):
+        return "the action or the routing key is invalid"
+    if len(key) > 255 or (action != "trigger" and not key):
+        return f"the dedup_key has {len(key)} characters"
+    if action != "trigger" and "payload" not in event:
+        return None
+    payload = event.get("payload", {})
+    for field in ("summary", "source"):
+        if not payload.get(field, "").strip():
+            return f"the {field} is blank"
+    if len(payload["summary"]) > 1024:
+        return f"the summary has {len(payload['summary'])} characters"
+    return None if payload.get("severity") in ("critical", "error", "warning", "info") else "the severity is invalid"
+
+
+def receive(request: Request) -> Answer:
+    if request.path == "/slack":
+        return 200, '{"ok": true}'
+    error = refusal(json.loads(request.body))
+    return (400, json.dumps({"status": "invalid event", "errors": [error]})) if error else (202, '{"status": "success"}')
+
+
 class Site:
     """A replica whose webhook has the manual's template for PagerDuty."""
 
     def __init__(self, programs: Programs) -> None:
         self.programs, self.port = programs, free_port()
-        self.receiver = Mock(lambda _: (200, '{"ok": true}'))
+        self.receiver = Mock(receive)
         blocks = re.findall(r"```yaml\n(.*?)```", (ROOT / "docs/on-call.md").read_text(), re.DOTALL)
         (webhook,) = [yaml.safe_load(block)["server"]["notifications"] for block in blocks if "routing_key" in block]
         webhook["url"] = f"{self.receiver.url}/webhook"
@@ -86,7 +111,9 @@ class Site:
         return [json.loads(one.body) for one in self.receiver.requests if one.path == path]
 
     def events(self, path: str, kind: str) -> list[str]:
-        """Returns the action and the severity of each event about this kind of problem that PagerDuty has got."""
+        """Returns the action and the severity of each event about this kind of problem that PagerDuty has got. It must have accepted all."""
+        refused = [(error, one) for one in self.bodies(path) if (error := refusal(one))]
+        assert not refused, refused
         return [f"{one['event_action']} {one['payload']['severity']}" for one in self.bodies(path) if kind in json.dumps(one)]
 
     def messages(self, kind: str) -> list[str]:
