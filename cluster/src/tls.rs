@@ -184,7 +184,7 @@ fn server_config(
     ca_roots: &Arc<RootCertStore>,
     (chain, key): Identity,
 ) -> Result<ServerConfig, Failure> {
-    let provider = navarch_host::crypto_provider();
+    let provider = navarch_host::listener_crypto_provider();
     let verifier =
         WebPkiClientVerifier::builder_with_provider(Arc::clone(ca_roots), Arc::clone(&provider));
     let mut config = ServerConfig::builder_with_provider(provider)

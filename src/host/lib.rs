@@ -64,7 +64,7 @@ pub use unvectored::Unvectored;
 #[doc(hidden)]
 pub use self::{
     client_kind::ClientKind,
-    crypto::{crypto_provider, install_crypto_provider},
+    crypto::{crypto_provider, install_crypto_provider, listener_crypto_provider},
     environment::TOKEN_VARIABLES,
     file_limit::FileLimit,
     hex::hex,

@@ -302,6 +302,20 @@ mod tests {
         }
     }
 
+    #[tokio::test]
+    async fn peers_negotiate_x25519_in_one_round_trip() {
+        let dir = tempfile::tempdir().unwrap();
+        let report = init_tls(dir.path(), &hosts(&["127.0.0.1"])).unwrap();
+        let tls = PeerTls::load(&report.replicas[0].1).unwrap().loaded();
+        let (one, other) = tokio::io::duplex(1 << 16);
+        let connecting = tls.connector.connect("127.0.0.1".try_into().unwrap(), other);
+        let (accepted, _connected) = tokio::join!(tls.acceptor.accept(one), connecting);
+        let (_, session) = accepted.unwrap().into_inner();
+        let group = session.negotiated_key_exchange_group().unwrap();
+        assert_eq!(group.name(), rustls::NamedGroup::X25519);
+        assert_eq!(session.handshake_kind(), Some(rustls::HandshakeKind::Full));
+    }
+
     #[test]
     fn tls_init_rejects_invalid_and_reserved_host_names() {
         let dir = tempfile::tempdir().unwrap();

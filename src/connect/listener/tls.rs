@@ -73,7 +73,8 @@ impl PublicCertificate {
     /// Fails if the crypto provider supports none of the default TLS versions.
     pub fn server_config(self: &Arc<Self>) -> Result<Arc<ServerConfig>, TlsError> {
         let unusable = |source| TlsError::Unusable { path: self.certificate.clone(), source };
-        let mut config = ServerConfig::builder_with_provider(navarch_host::crypto_provider())
+        let provider = navarch_host::listener_crypto_provider();
+        let mut config = ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .map_err(unusable)?
             .with_no_client_auth()

@@ -201,6 +201,51 @@ async fn tls_negotiates_http2_and_http1() {
 }
 
 #[tokio::test]
+async fn tls_key_exchange_is_x25519_if_the_client_supports_it() {
+    use rustls::{
+        HandshakeKind::{Full, FullWithHelloRetryRequest},
+        crypto::{
+            CryptoProvider,
+            ring::kx_group::{SECP256R1, SECP384R1, X25519},
+        },
+    };
+
+    let folder = tempfile::tempdir().unwrap();
+    let [certificate, key] = ["pem", "key"].map(|name| folder.path().join(name));
+    let own = navarch_host::crypto_provider();
+    for curve in [&rcgen::PKCS_ECDSA_P256_SHA256, &rcgen::PKCS_ECDSA_P384_SHA384] {
+        let pair = KeyPair::generate_for(curve).unwrap();
+        let parameters = rcgen::CertificateParams::new(["localhost".to_owned()]).unwrap();
+        let made = parameters.self_signed(&pair).unwrap();
+        std::fs::write(&certificate, made.pem()).unwrap();
+        std::fs::write(&key, pair.serialize_pem()).unwrap();
+        let tls = load_tls(&certificate, &key).unwrap();
+        let server = start(|config| config.tls = Some(tls)).await;
+        let mut roots = RootCertStore::empty();
+        roots.add(made.der().clone()).unwrap();
+        for (kx_groups, group, kind) in [
+            (own.kx_groups.clone(), X25519, Full),
+            (vec![SECP384R1, X25519, SECP256R1], X25519, FullWithHelloRetryRequest),
+            (vec![SECP256R1, SECP384R1], SECP256R1, Full),
+        ] {
+            let provider = CryptoProvider { kx_groups, ..(*own).clone() };
+            let client = ClientConfig::builder_with_provider(Arc::new(provider))
+                .with_safe_default_protocol_versions()
+                .unwrap()
+                .with_root_certificates(roots.clone())
+                .with_no_client_auth();
+            let stream = TcpStream::connect(server.address).await.unwrap();
+            let name = ServerName::try_from("localhost").unwrap();
+            let stream = TlsConnector::from(Arc::new(client)).connect(name, stream).await.unwrap();
+            let session = stream.get_ref().1;
+            assert_eq!(session.negotiated_key_exchange_group().unwrap().name(), group.name());
+            assert_eq!(session.handshake_kind(), Some(kind));
+        }
+    }
+    assert!(own.kx_groups.iter().any(|group| group.name() == SECP384R1.name()));
+}
+
+#[tokio::test]
 async fn plain_http_to_a_tls_port_gets_a_hint_to_use_https() {
     let folder = tempfile::tempdir().unwrap();
     let (_, [certificate, key]) = certified(&folder, "localhost");
