@@ -11,6 +11,7 @@
 //! | `collector` | Moves GPU events into the outbox |
 //! | `health`, `checks`, `check_requests`, `recent_events`, `repeated_reports` | Reports health events and, separately, the configured health checks |
 //! | `outbox/` | Stores health events until the group acknowledges them |
+//! | `fair_queue`, `category` | Decides what a full buffer of events or log lines drops |
 //! | `kernel_log/` | Reads XIDs from the kernel log |
 //! | [`NoticeSource`] (`notice_source`), `notices`, `notice_reader`, `notice_dates` | Polls the cloud for interruption notices |
 //! | `polls`, `poll_route`, `commands`, `command_history`, `diagnostic`, `diagnostic_socket` | Executes each node command once |
@@ -30,6 +31,7 @@
 
 mod active_check;
 mod adapter_guids;
+mod category;
 mod check_requests;
 mod checks;
 mod collector;
@@ -42,6 +44,7 @@ mod diagnostic;
 mod diagnostic_socket;
 mod error;
 mod evidence;
+mod fair_queue;
 pub mod gpu;
 mod gpu_processes;
 mod gpu_uses;

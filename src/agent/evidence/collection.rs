@@ -37,11 +37,13 @@ impl<'a> Collection<'a> {
     pub(super) async fn run(mut self) {
         let (config, readings) = (&self.shared.config, self.recorder.readings.lock().clone());
         let lines = self.kernel_lines().await;
-        self.evidence.summary = summary(&lines, readings.latest(self.request.gpu_index));
+        self.evidence.summary = summary(&lines, readings.by_importance(self.request.gpu_index));
+        // The summary is sent first, because the disk or the collector may hang.
+        let _ = self.report(PROGRESS_TIMEOUT).await;
         let files = [("kernel.log", lines), ("readings.txt", readings.all())];
         let saved = match &config.state_dir {
             Some(directory) => self.save(directory, files).await,
-            None => Err(io::Error::other("the agent has no --state-dir")),
+            None => Err(io::Error::other("the agent has no state directory")),
         };
         self.errors.extend(saved.err().map(|error| format!("no archive was saved: {error}")));
         self.evidence.finished = true;
@@ -74,7 +76,7 @@ impl<'a> Collection<'a> {
         })
     }
 
-    /// Writes and uploads the archive. What is known is reported before each stage that can hang.
+    /// Writes and uploads the archive. Its location is reported without waiting for the upload.
     async fn save(
         &mut self,
         state_dir: &Path,
@@ -85,7 +87,6 @@ impl<'a> Collection<'a> {
         let (path, work_dir, begun) = (archive.path(), archive.work_dir(), archive.clone());
         let is_new = recorder.blocking(move || begun.begin(&files)).await?;
         if let Some(program) = shared.config.diagnostics.get(vendor_report::NAME) {
-            let _ = self.report(PROGRESS_TIMEOUT).await;
             // A quarter of the time is left for the archive and its upload.
             let limit = self.deadline.since(shared.clock.now()) * 3 / 4;
             let result = if !is_new {

@@ -7,7 +7,7 @@ use navarch_proto::api::{EvidenceRequest, GpuMetrics};
 use super::{
     archive::{Archive, MAX_ARCHIVES, MAX_BYTES},
     readings::Readings,
-    summary::summary,
+    summary::{self, summary},
     upload::last_url,
     vendor_report,
 };
@@ -80,7 +80,7 @@ async fn collector_that_fails_or_writes_too_much_leaves_its_partial_report() {
 fn summary_keeps_the_xid_and_the_last_reading_of_a_gpu_that_floods_the_log() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("kmsg");
-    let cleanup = "NVRM: Xid (PCI:0000:01:00): 45, pid=7, name=ann, Ch 8\n".repeat(100);
+    let cleanup = "NVRM: Xid (PCI:0000:01:00): 45, pid=7, name=ann, Ch 8\n".repeat(5_000);
     let flood = "NVRM: GPU lost\nusb 1-1: new device\n".repeat(5_000);
     fs::write(&path, format!("4,1,2500000,-;{XID}\n{cleanup}{flood}12,2,3,-;NVRM: ann\n")).unwrap();
     let mut readings = Readings::default();
@@ -94,14 +94,31 @@ fn summary_keeps_the_xid_and_the_last_reading_of_a_gpu_that_floods_the_log() {
     readings.add_metrics(1_000, &[GpuMetrics { temperature: 91, ..lost }]);
     readings.add_metrics(2_000, &[lost]);
     let lines = hardware_lines(&path, directory.path()).unwrap();
-    let expected = format!(
-        "[2.500000] {XID}\nNVRM: Xid (PCI:0000:01:00): 45, pid=7, name=ann, Ch 8\nNVRM: GPU lost\n\
-         1970-01-01T00:00:01Z GPU 0: 91 C"
-    );
-    assert_eq!(
-        summary(&lines, readings.latest(Some(0))),
-        expected.replace("ann", "(name withheld)")
-    );
+    let text = summary(&lines, readings.by_importance(Some(0)));
+    let kept: Vec<_> = text.lines().collect();
+    assert_eq!(kept[0], format!("[2.500000] {XID}").replace("ann", "(name withheld)"));
+    assert!(text.contains("45, pid=7") && kept.contains(&"NVRM: GPU lost"), "{text}");
+    assert!(!text.contains("ann") && !text.contains("usb"), "{text}");
+    let note = format!("{} of 4000 kernel lines omitted", 4_002 - kept.len());
+    assert_eq!(kept[kept.len() - 2..], [note.as_str(), "1970-01-01T00:00:01Z GPU 0: 91 C"]);
+    assert!(text.len() <= summary::MAX_BYTES, "{}", text.len());
+}
+
+#[test]
+fn summary_has_a_whole_short_log_and_the_readings_of_every_gpu() {
+    let mut readings = Readings::default();
+    for second in 0..20 {
+        let gpus = (0..8).map(|gpu_index| GpuMetrics { gpu_index, ..GpuMetrics::default() });
+        readings.add_metrics(second * 1_000, &Vec::from_iter(gpus));
+    }
+    for (count, is_whole) in [(30, true), (3_000, false)] {
+        let lines: Vec<_> = (0..count).map(|line| format!("NVRM: RPC history {line}")).collect();
+        let text = summary(&lines, readings.by_importance(Some(5)));
+        assert_eq!(text.starts_with(&lines.join("\n")), is_whole);
+        assert_eq!(text.contains("00:00:00Z GPU 5: "), is_whole);
+        assert!((0..8).all(|gpu| text.contains(&format!("00:00:19Z GPU {gpu}: "))), "{text}");
+        assert!(text.len() <= summary::MAX_BYTES, "{}", text.len());
+    }
 }
 
 #[test]
@@ -123,6 +140,6 @@ fn fuzz_evidence_text() {
         let text = String::from_utf8_lossy(input);
         last_url(&text);
         let lines: Vec<_> = text.lines().map(str::to_owned).collect();
-        assert!(summary(&lines, Vec::new()).len() < 1_024);
+        assert!(summary(&lines, Vec::new()).len() <= summary::MAX_BYTES);
     });
 }

@@ -30,11 +30,18 @@ impl Readings {
         self.counters.extend(known.map(|one| (one.gpu_index, one)));
     }
 
-    /// Describes the latest readings of one GPU.
-    pub(super) fn latest(&self, gpu_index: Option<i32>) -> Vec<String> {
-        let metrics = gpu_index.and_then(|index| self.metrics.get(&index)?.back());
-        let counters = gpu_index.and_then(|index| self.counters.get(&index));
-        metrics.map(metrics_line).into_iter().chain(counters.map(counters_line)).collect()
+    /// Describes the readings, the most important first: the faulty GPU's latest, those of the other
+    /// GPUs, and then the faulty GPU's earlier ones.
+    pub(super) fn by_importance(&self, faulty: Option<i32>) -> Vec<String> {
+        let samples = || faulty.and_then(|index| self.metrics.get(&index)).into_iter().flatten();
+        let mut lines = Vec::from_iter(samples().next_back().map(metrics_line));
+        lines.extend(faulty.and_then(|index| self.counters.get(&index)).map(counters_line));
+        let metrics = self.metrics.iter().filter(|(index, _)| Some(**index) != faulty);
+        lines.extend(metrics.filter_map(|(_, samples)| samples.back()).map(metrics_line));
+        let counters = self.counters.values().filter(|gpu| Some(gpu.gpu_index) != faulty);
+        lines.extend(counters.map(counters_line));
+        lines.extend(samples().rev().skip(1).map(metrics_line));
+        lines
     }
 
     /// Describes all readings, one in each line.

@@ -1,9 +1,9 @@
 use navarch_proto::api::HealthEvent;
 
-use crate::outbox::Severity;
+use crate::{category::Category, fair_queue::FairQueue};
 
 /// Maximum number of events buffered between two polls.
-const MAX_EVENTS: usize = 256;
+const MAX_EVENTS: usize = 1_024;
 
 /// The events and readings that a GPU source has collected since it was last polled.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -36,19 +36,25 @@ pub struct GpuReading {
     pub slowdown: Option<u32>,
 }
 
-impl GpuEvents {
-    /// Buffers an event. If the buffer is full, drops and counts the oldest of the least severe
-    /// events.
+/// Collects a GPU source's events and readings between two polls.
+#[derive(Debug, Default)]
+pub(crate) struct GpuBuffer {
+    events: FairQueue<HealthEvent>,
+    dropped: u64,
+    readings: Vec<GpuReading>,
+}
+
+impl GpuBuffer {
+    /// Buffers an event. If the buffer is full, drops and counts one of the most frequent events.
     pub(crate) fn add_event(&mut self, event: HealthEvent) {
-        self.events.push(event);
-        if self.events.len() <= MAX_EVENTS {
-            return;
-        }
-        let severities = self.events.iter().map(Severity::of).enumerate();
-        if let Some(index) = Severity::first_to_evict(severities) {
-            self.events.remove(index);
-            self.dropped += 1;
-        }
+        let evicted = self.events.push_within(MAX_EVENTS, Category::of_event(&event), event);
+        self.dropped += u64::from(evicted.is_some());
+    }
+
+    /// Returns the contents, and empties the buffer.
+    pub(crate) fn take(&mut self) -> GpuEvents {
+        let Self { events, dropped, readings } = std::mem::take(self);
+        GpuEvents { events: events.into_vec(), dropped, readings }
     }
 
     /// Replaces the GPU's buffered reading, keeping the highest temperature. No errors are lost,
@@ -72,30 +78,22 @@ pub type GpuNews = GpuEvents;
 
 #[cfg(test)]
 mod tests {
-    use navarch_proto::api::HealthEventType::{self, EccSbe, Thermal, Xid};
-
     use super::*;
-
-    fn event(kind: HealthEventType) -> HealthEvent {
-        HealthEvent { event_type: kind.into(), ..HealthEvent::default() }
-    }
+    use crate::category::xid;
 
     #[test]
-    fn full_event_buffer_drops_least_severe_events_and_counts_them() {
-        let mut buffer = GpuEvents::default();
-        [Xid, EccSbe, Thermal].into_iter().for_each(|kind| buffer.add_event(event(kind)));
-        (3..MAX_EVENTS).for_each(|_| buffer.add_event(event(Xid)));
-        assert_eq!((buffer.events.len(), buffer.dropped), (MAX_EVENTS, 0));
-        (0..5).for_each(|_| buffer.add_event(event(Xid)));
-        assert_eq!((buffer.events.len(), buffer.dropped), (MAX_EVENTS, 5));
-        assert!(buffer.events.iter().all(|event| event.event_type() == Xid));
-        assert_eq!(std::mem::take(&mut buffer).dropped, 5);
-        assert_eq!(buffer, GpuEvents::default(), "taking the events should reset the drop count");
+    fn full_event_buffer_keeps_a_rare_xid_and_counts_the_dropped_events() {
+        let mut buffer = GpuBuffer::default();
+        buffer.add_event(xid(79, 0, ""));
+        (0..MAX_EVENTS + 4).for_each(|_| buffer.add_event(xid(31, 0, "")));
+        let GpuEvents { events, dropped, .. } = buffer.take();
+        assert_eq!((&events[0], events.len(), dropped), (&xid(79, 0, ""), MAX_EVENTS, 5));
+        assert_eq!(buffer.take(), GpuEvents::default());
     }
 
     #[test]
     fn merged_gpu_readings_keep_the_latest_error_counts_and_the_highest_temperature() {
-        let mut buffer = GpuEvents::default();
+        let mut buffer = GpuBuffer::default();
         for (uuid, corrected, temperature) in
             [("a", 1, 60), ("b", 7, 50), ("a", 2, 91), ("a", 3, 70)]
         {

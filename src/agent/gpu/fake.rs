@@ -1,7 +1,7 @@
 use navarch_host::Mutex;
 use navarch_proto::api::{GpuInfo, GpuMetrics, HealthEvent};
 
-use super::{GpuError, GpuEvents, GpuSource, XidWatch};
+use super::{GpuBuffer, GpuError, GpuEvents, GpuSource, XidWatch};
 
 /// Memory size of a fake GPU in bytes: 80 GiB, like an H100.
 const MEMORY: i64 = 80 << 30;
@@ -13,7 +13,7 @@ pub struct FakeGpus {
     node_id: String,
     /// Utilization of each GPU, in percent.
     utilization: Mutex<Vec<f64>>,
-    buffer: Mutex<GpuEvents>,
+    buffer: Mutex<GpuBuffer>,
 }
 
 impl FakeGpus {
@@ -22,7 +22,7 @@ impl FakeGpus {
         Self {
             node_id: node_id.to_owned(),
             utilization: Mutex::new((0..count).map(|_| rand::random_range(20.0..90.0)).collect()),
-            buffer: Mutex::new(GpuEvents::default()),
+            buffer: Mutex::default(),
         }
     }
 
@@ -90,7 +90,7 @@ impl GpuSource for FakeGpus {
     }
 
     fn take_news(&self) -> GpuEvents {
-        std::mem::take(&mut *self.buffer.lock())
+        self.buffer.lock().take()
     }
 
     fn xid_watch(&self) -> XidWatch {

@@ -43,6 +43,7 @@ use navarch_host::{Clock, Spawner};
 
 pub(super) use bus::is_nvidia_gpu;
 pub(super) use counters::Counters;
+pub(crate) use events::GpuBuffer;
 #[allow(deprecated, reason = "released name")]
 pub use events::GpuNews;
 pub use events::{GpuEvents, GpuReading};

@@ -4,7 +4,8 @@ use std::{
 };
 
 use super::{
-    DriverFault, DriverFaultKind, GpuError, GpuEvents, GpuReading, GpuSource, XidWatch, host_root,
+    DriverFault, DriverFaultKind, GpuBuffer, GpuError, GpuEvents, GpuReading, GpuSource, XidWatch,
+    host_root,
     links::{self, GpuLinks},
     losses::Losses,
     nvml_library::NvmlLibrary,
@@ -46,7 +47,7 @@ pub struct NvmlGpus {
 struct Watch {
     library: NvmlLibrary,
     clock: Clock,
-    buffer: Mutex<GpuEvents>,
+    buffer: Mutex<GpuBuffer>,
     watching: AtomicBool,
     unwatched_reason: Mutex<String>,
 }
@@ -68,7 +69,7 @@ impl NvmlGpus {
         let watch = Arc::new(Watch {
             library,
             clock,
-            buffer: Mutex::new(GpuEvents::default()),
+            buffer: Mutex::default(),
             watching: AtomicBool::new(false),
             unwatched_reason: Mutex::new("the XID event watcher has not started yet".to_owned()),
         });
@@ -234,7 +235,7 @@ impl GpuSource for NvmlGpus {
     }
 
     fn take_news(&self) -> GpuEvents {
-        std::mem::take(&mut *self.watch.buffer())
+        self.watch.buffer().take()
     }
 
     fn xid_watch(&self) -> XidWatch {
@@ -257,7 +258,7 @@ impl Watch {
         self.watching.store(false, Ordering::Release);
     }
 
-    fn buffer(&self) -> MutexGuard<'_, GpuEvents> {
+    fn buffer(&self) -> MutexGuard<'_, GpuBuffer> {
         self.buffer.lock()
     }
 }

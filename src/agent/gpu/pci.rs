@@ -5,7 +5,7 @@ use navarch_proto::api::GpuInfo;
 
 /// A GPU's PCI address. The function number is ignored, because all functions of a device belong to
 /// one GPU.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) struct PciAddress {
     domain: u32,
     bus: u8,

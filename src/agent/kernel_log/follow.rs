@@ -28,6 +28,8 @@ use crate::{
 
 /// Polling interval when the kernel log has no new lines.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
+/// Polling interval while lines keep arriving, because a storm soon overwrites the kernel's buffer.
+const BUSY_INTERVAL: Duration = Duration::from_millis(10);
 /// Delay before reopening the kernel log after an error.
 const REOPEN_AFTER: Duration = Duration::from_secs(10);
 
@@ -129,18 +131,23 @@ impl Follower {
                 Ok(mut reader) => {
                     self.opened(&reader)?;
                     self.set_status(LogWatch::Watching { lost });
+                    let mut pause = POLL_INTERVAL;
                     let failed = loop {
                         let now_ms = self.clock.wall_ms();
                         match reader.poll() {
                             Ok(poll) => {
                                 lost += poll.lost;
                                 let more = poll.more;
+                                if !poll.lines.is_empty() {
+                                    pause = BUSY_INTERVAL;
+                                }
                                 self.take(poll, lost)?;
                                 if !more {
                                     self.caught_up_ms = Some(now_ms);
-                                    if !waits(POLL_INTERVAL) {
+                                    if !waits(pause) {
                                         return Ok(());
                                     }
+                                    pause = POLL_INTERVAL.min(pause * 2);
                                 }
                             }
                             Err(error) => break error,

@@ -30,3 +30,4 @@ pub(super) use earlier::earlier_events;
 pub(super) use follow::{KernelLog, LogOptions, LogWatch};
 pub(super) use recent::hardware_lines;
 pub(super) use tail::LogTail;
+pub(super) use xid::Xid;

@@ -1,11 +1,11 @@
 //! Reads the kernel's latest lines about the hardware.
 
-use std::{collections::VecDeque, io, path::Path};
+use std::{io, path::Path};
 
 use navarch_util::truncated;
 
 use super::{line::Line, reader::Reader};
-use crate::outbox::Position;
+use crate::{category::Category, fair_queue::FairQueue, outbox::Position};
 
 /// Texts in the lines of the GPU and NVSwitch drivers, PCIe, network adapters and memory.
 const MARKERS: [&str; 8] = [
@@ -22,8 +22,7 @@ const MARKERS: [&str; 8] = [
 const MAX_FILE_BYTES: u64 = 16 << 20;
 /// The maximum number of reads, in case the log grows faster than it is read.
 const MAX_POLLS: usize = 2_000;
-/// How many XID lines, and how many other lines, are kept.
-const MAX_LINES: usize = 2_000;
+const MAX_LINES: usize = 4_000;
 const MAX_LINE_BYTES: usize = 1_024;
 
 /// Calls `take` with each of the latest lines of this boot, oldest first.
@@ -45,21 +44,14 @@ pub(super) fn read_recent(
 
 /// Returns the latest hardware lines of this boot, oldest first. This function blocks.
 pub(crate) fn hardware_lines(path: &Path, proc_dir: &Path) -> io::Result<Vec<String>> {
-    // XIDs are kept apart, because a broken GPU floods the log with other lines.
-    let (mut xids, mut others) = (VecDeque::new(), VecDeque::new());
-    read_recent(path, proc_dir, |position, line| {
+    let mut lines = FairQueue::default();
+    read_recent(path, proc_dir, |_, line| {
         let text = truncated(&line.text, MAX_LINE_BYTES);
         if !line.from_kernel || !MARKERS.iter().any(|marker| text.contains(marker)) {
             return;
         }
         let time = line.at_us.map(|us| format!("[{}.{:06}] ", us / 1_000_000, us % 1_000_000));
-        let kept = if text.contains("Xid (") { &mut xids } else { &mut others };
-        kept.push_back((position.next, time.unwrap_or_default() + text));
-        if kept.len() > MAX_LINES {
-            kept.pop_front();
-        }
+        lines.push_within(MAX_LINES, Category::of_line(text), time.unwrap_or_default() + text);
     })?;
-    let mut lines: Vec<_> = xids.into_iter().chain(others).collect();
-    lines.sort();
-    Ok(lines.into_iter().map(|(_, text)| text).collect())
+    Ok(lines.into_vec())
 }

@@ -2,11 +2,11 @@ use crate::gpu::PciAddress;
 
 /// An XID error message from the NVIDIA driver.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Xid {
-    pub(super) address: PciAddress,
-    pub(super) code: u32,
+pub(crate) struct Xid {
+    pub(crate) address: PciAddress,
+    pub(crate) code: u32,
     /// The message text after the XID code.
-    pub(super) detail: String,
+    pub(crate) detail: String,
 }
 
 /// Start of an XID message. It can appear anywhere in the line, because `dmesg` and syslog add
@@ -17,7 +17,7 @@ impl Xid {
     /// Parses `NVRM: Xid (PCI:0000:65:00): 79, pid=1234, name=python3, GPU has fallen off the bus.`
     /// Depending on the driver version, the address may lack `PCI:` or be followed by a MIG
     /// instance, and the process or the whole text after the code may be missing.
-    pub(super) fn read(text: &str) -> Option<Self> {
+    pub(crate) fn read(text: &str) -> Option<Self> {
         let rest = &text[text.find(START)? + START.len()..];
         let (location, rest) = rest.split_once("):")?;
         let address = location.split_whitespace().next()?.parse().ok()?;

@@ -1,5 +1,5 @@
-/// Limits on the health events that an agent queues while reports fail. The least severe events are
-/// dropped first.
+/// Limits on the health events that an agent queues while reports fail. The most frequent events
+/// are dropped first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct OutboxBounds {
     /// Maximum number of events. Defaults to 10,000.

@@ -5,7 +5,7 @@
 //! | File | Contents |
 //! |---|---|
 //! | [`Outbox`] (here) | The interface: add events, take a batch, acknowledge it |
-//! | [`OutboxBounds`] (`bounds`), `severity` | Size limits and eviction order |
+//! | [`OutboxBounds`] (`bounds`) | Size limits |
 //! | [`EventBatch`], [`NotAdded`] (`event_batch`) | Events that were collected together, and errors from adding them |
 //! | `queue` | The queued events and the batch in flight |
 //! | `writer` | Writes collected events to disk and to the queue |
@@ -18,7 +18,6 @@ mod file;
 mod occurrences;
 mod queue;
 mod record;
-mod severity;
 mod writer;
 
 use std::{
@@ -40,7 +39,6 @@ pub(super) use self::{
     occurrences::{BURST_GAP_MS, REPEAT_AFTER_MS, severity_detail},
     queue::Batch,
     record::{DcgmState, GpuCounters, GpuItem, Position, SavedCounters},
-    severity::Severity,
 };
 use super::{AgentError, state_dir::StateDir};
 
@@ -78,8 +76,8 @@ impl Outbox {
         let waiting = writer.waiting();
         if in_memory {
             tracing::warn!(
-                "health events are queued in memory only; set --state-dir to keep them across \
-                 restarts"
+                "health events are queued in memory only; set --state-dir to a writable \
+                 directory to keep them across restarts"
             );
             let backend = OutboxBackend::Memory(Mutex::new(writer));
             return Ok(Self { waiting, backend, sent: AtomicU64::new(0) });

@@ -78,6 +78,23 @@ fn only_unacknowledged_events_survive_restart() {
 }
 
 #[test]
+fn fatal_xid_survives_a_flood_of_harmless_ones_and_a_restart() {
+    let event = |code, pid| crate::category::xid(code, 0, &format!("pid={pid}, name=train, fault"));
+    let directory = tempfile::tempdir().unwrap();
+    let mut first = writer(directory.path());
+    first.ingest(vec![log_batch(vec![event(31, 0)], 1)]);
+    let in_flight = first.waiting().lock().batch(500);
+    let flood = (1..=10_500).map(|pid| event(31, pid));
+    first.ingest(vec![log_batch([event(79, 0)].into_iter().chain(flood).collect(), 2)]);
+    drop(first);
+    let waiting = writer(directory.path()).waiting();
+    let mut queue = waiting.lock();
+    assert_eq!((queue.len(), queue.dropped(), &queue.batch(500)), (10_000, 502, &in_flight));
+    queue.acknowledged(&in_flight.unwrap());
+    assert_eq!(queue.batch(500).unwrap().events[0].metrics["xid_code"], "79");
+}
+
+#[test]
 fn corrupt_queue_file_is_repaired_once_and_keeps_later_events() {
     let directory = tempfile::tempdir().unwrap();
     let mut first = writer(directory.path());

@@ -1,4 +1,4 @@
-use std::collections::{HashSet, VecDeque};
+use std::collections::HashMap;
 
 use navarch_proto::api::HealthEvent;
 use prost::Message as _;
@@ -6,16 +6,17 @@ use prost::Message as _;
 use super::{
     OutboxBounds,
     record::{DcgmState, Position, Record, SavedCounters, Sealed},
-    severity::Severity,
 };
+use crate::{category::Category, fair_queue::FairQueue};
 
 /// The unacknowledged health events, oldest first.
 #[derive(Debug, Default)]
 pub(super) struct Queue {
     bounds: OutboxBounds,
-    events: VecDeque<Waiting>,
+    events: FairQueue<HealthEvent>,
     bytes: usize,
-    ids: HashSet<String>,
+    /// Each event's number in `events`, by its ID.
+    numbers: HashMap<String, u64>,
     /// The batch in flight, from its first attempt until its acknowledgment. It always consists of
     /// the oldest events.
     sealed: Option<Sealed>,
@@ -27,13 +28,6 @@ pub(super) struct Queue {
     dropped: u64,
     /// Changes that have not been written to the file yet.
     unwritten: Record,
-}
-
-#[derive(Debug)]
-struct Waiting {
-    event: HealthEvent,
-    bytes: usize,
-    severity: Severity,
 }
 
 /// Events that are reported together, with the request ID by which the control plane deduplicates
@@ -52,13 +46,14 @@ impl Queue {
             queue.remove(&record.removed);
             queue.dropped = queue.dropped.max(record.dropped);
             if let Some(event) = record.event {
-                queue.push(event);
+                queue.push(Category::of_event(&event), event);
             }
             queue.update_progress(record.position, record.counters, record.dcgm);
             if let Some(sealed) = record.sealed {
                 queue.sealed = Some(sealed).filter(|sealed| sealed.count > 0);
             }
         }
+        queue.events.pin(queue.sealed_count());
         queue.make_room();
         queue
     }
@@ -74,14 +69,14 @@ impl Queue {
             dcgm: self.dcgm.clone(),
             ..Record::default()
         };
-        let events = self.events.iter().map(|waiting| Record::of(waiting.event.clone()));
+        let events = self.events.iter().cloned().map(Record::of);
         std::iter::once(head).chain(events).collect()
     }
 
-    /// Adds events, and evicts the least severe ones if the queue exceeds its limits.
-    pub(super) fn add(&mut self, events: Vec<HealthEvent>) {
-        events.into_iter().for_each(|event| self.push(event));
-        self.make_room();
+    /// Adds an event. Returns how many events were evicted to stay within the limits.
+    pub(super) fn add(&mut self, category: Category, event: HealthEvent) -> u64 {
+        self.push(category, event);
+        self.make_room()
     }
 
     /// Updates the kernel log position, GPU counters and DCGM state. A `None` argument keeps the
@@ -101,10 +96,10 @@ impl Queue {
     /// until they are acknowledged.
     pub(super) fn batch(&mut self, limit: usize) -> Option<Batch> {
         let count = match self.sealed_count() {
-            0 => self.events.len().min(limit),
+            0 => self.next_batch_size(limit),
             count => count,
         };
-        let events: Vec<_> = self.events.iter().take(count).map(|w| w.event.clone()).collect();
+        let events: Vec<_> = self.events.iter().take(count).cloned().collect();
         if events.is_empty() {
             return None;
         }
@@ -122,6 +117,7 @@ impl Queue {
         self.unwritten.removed.extend(ids);
         self.unwritten.sealed = Some(Sealed::default());
         self.sealed = None;
+        self.events.pin(0);
     }
 
     /// Halves a batch that the control plane rejected. If the batch has a single event, drops and
@@ -169,14 +165,23 @@ impl Queue {
 
     /// Adds an event unless its ID is already queued. Duplicates occur after a crash between
     /// writing an event and writing its log position.
-    fn push(&mut self, event: HealthEvent) {
-        if !self.ids.insert(event.event_id.clone()) {
-            return;
+    fn push(&mut self, category: Category, event: HealthEvent) {
+        if !self.numbers.contains_key(&event.event_id) {
+            self.bytes += event.encoded_len();
+            self.numbers.insert(event.event_id.clone(), self.events.push(category, event));
         }
-        let bytes = event.encoded_len();
-        self.bytes += bytes;
-        let severity = Severity::of(&event);
-        self.events.push_back(Waiting { event, bytes, severity });
+    }
+
+    /// Returns the size of a new batch. It takes at most half of the queue's room, because it cannot
+    /// be evicted, and would otherwise keep every later event out during an outage.
+    fn next_batch_size(&self, limit: usize) -> usize {
+        let mut bytes = 0;
+        let oldest = self.events.iter().take(limit.min(self.bounds.events.div_ceil(2)));
+        let fitting = oldest.take_while(|event| {
+            bytes += event.encoded_len();
+            bytes <= self.bounds.bytes / 2
+        });
+        fitting.count().max(1)
     }
 
     fn seal(&mut self, events: &[HealthEvent]) {
@@ -188,6 +193,7 @@ impl Queue {
         let sealed = Sealed { request_id, count: events.len() as u64 };
         self.unwritten.sealed = Some(sealed.clone());
         self.sealed = Some(sealed);
+        self.events.pin(events.len());
     }
 
     fn sealed_count(&self) -> usize {
@@ -196,37 +202,28 @@ impl Queue {
     }
 
     fn remove(&mut self, ids: &[String]) {
-        if ids.is_empty() {
-            return;
-        }
         for id in ids {
-            self.ids.remove(id);
+            let event = self.numbers.remove(id).and_then(|number| self.events.remove(number));
+            self.bytes -= event.map_or(0, |event| event.encoded_len());
         }
-        let Self { events, ids, .. } = self;
-        events.retain(|waiting| ids.contains(&waiting.event.event_id));
-        self.bytes = self.events.iter().map(|waiting| waiting.bytes).sum();
     }
 
-    /// Evicts events until the queue is within its limits. The batch in flight is never evicted.
-    fn make_room(&mut self) {
-        let excess = |queue: &Self| {
-            queue.events.len() > queue.bounds.events || queue.bytes > queue.bounds.bytes
-        };
-        let mut gone = Vec::new();
-        while excess(self) {
-            let free = self.events.iter().enumerate().skip(self.sealed_count());
-            let free = free.map(|(index, waiting)| (index, waiting.severity));
-            let Some(index) = Severity::first_to_evict(free) else { break };
-            if let Some(waiting) = self.events.remove(index) {
-                self.bytes -= waiting.bytes;
-                self.ids.remove(&waiting.event.event_id);
-                gone.push(waiting.event.event_id);
-            }
+    /// Evicts events until the queue is within its limits, and returns their number. The batch in
+    /// flight is never evicted.
+    fn make_room(&mut self) -> u64 {
+        let mut evicted = 0;
+        while (self.events.len() > self.bounds.events || self.bytes > self.bounds.bytes)
+            && let Some(event) = self.events.evict()
+        {
+            self.bytes -= event.encoded_len();
+            self.numbers.remove(&event.event_id);
+            self.unwritten.removed.push(event.event_id);
+            evicted += 1;
         }
-        if !gone.is_empty() {
-            self.count_dropped(gone.len() as u64);
-            self.unwritten.removed.extend(gone);
+        if evicted > 0 {
+            self.count_dropped(evicted);
         }
+        evicted
     }
 
     /// Adds to the count of events that will never be reported.
@@ -251,7 +248,13 @@ mod tests {
     }
 
     fn ids(queue: &Queue) -> Vec<&str> {
-        queue.events.iter().map(|waiting| waiting.event.event_id.as_str()).collect()
+        queue.events.iter().map(|event| event.event_id.as_str()).collect()
+    }
+
+    fn add(queue: &mut Queue, events: Vec<HealthEvent>) {
+        for event in events {
+            queue.add(Category::of_event(&event), event);
+        }
     }
 
     fn bounded(events: usize, bytes: usize) -> Queue {
@@ -259,21 +262,32 @@ mod tests {
     }
 
     #[test]
-    fn full_queue_evicts_oldest_of_least_severe_events() {
+    fn full_queue_evicts_the_most_frequent_events_and_then_the_least_severe() {
         use HealthEventType::{EccDbe, EccSbe, Thermal, Xid};
         let mut queue = bounded(3, 1 << 20);
         let kinds = [("x1", Xid), ("s1", EccSbe), ("t1", Thermal), ("s2", EccSbe), ("d1", EccDbe)];
-        queue.add(kinds.map(|(id, kind)| event(id, kind)).into());
+        add(&mut queue, kinds.map(|(id, kind)| event(id, kind)).into());
         assert_eq!((ids(&queue), queue.dropped()), (vec!["x1", "t1", "d1"], 2));
-        queue.add(vec![event("s3", EccSbe)]);
-        queue.add(xids(&["x2", "x3"]));
-        assert_eq!((ids(&queue), queue.dropped()), (vec!["d1", "x2", "x3"], 5));
+        add(&mut queue, vec![event("s3", EccSbe)]);
+        add(&mut queue, xids(&["x2", "x3"]));
+        assert_eq!((ids(&queue), queue.dropped()), (vec!["t1", "d1", "x3"], 5));
         let record = queue.take_unwritten().unwrap();
         assert_eq!((record.removed.len(), record.dropped), (5, 5));
         assert_eq!(queue.take_unwritten(), None);
         let mut tight = bounded(100, event("1234", Xid).encoded_len() * 2);
-        tight.add(xids(&["1234", "2345", "3456"]));
+        add(&mut tight, xids(&["1234", "2345", "3456"]));
         assert_eq!(ids(&tight), ["2345", "3456"]);
+    }
+
+    #[test]
+    fn batch_in_flight_leaves_room_for_later_events() {
+        let bytes = event("10", HealthEventType::Xid).encoded_len();
+        for mut queue in [bounded(8, 1 << 20), bounded(100, 8 * bytes)] {
+            add(&mut queue, xids(&["10", "11", "12", "13", "14", "15", "16", "17"]));
+            assert_eq!(queue.batch(500).unwrap().events.len(), 4);
+            add(&mut queue, vec![event("d1", HealthEventType::EccDbe)]);
+            assert_eq!(ids(&queue), ["10", "11", "12", "13", "15", "16", "17", "d1"]);
+        }
     }
 
     /// The control plane deduplicates by request ID, so events added to a retried batch would be
@@ -282,10 +296,10 @@ mod tests {
     fn event_batch_being_sent_does_not_change_until_the_server_acknowledges_it() {
         let mut queue = bounded(3, 1 << 20);
         assert_eq!(queue.batch(2), None);
-        queue.add(xids(&["a", "b", "c"]));
+        add(&mut queue, xids(&["a", "b", "c"]));
         let first = queue.batch(2).unwrap();
         assert_eq!(first.events.len(), 2);
-        queue.add(xids(&["d", "e"]));
+        add(&mut queue, xids(&["d", "e"]));
         assert_eq!(ids(&queue), ["a", "b", "e"], "the batch in flight must not be evicted");
         assert_eq!(queue.batch(2).as_ref(), Some(&first));
         // The unacknowledged batch also stays the same across an agent restart.
@@ -303,7 +317,7 @@ mod tests {
     #[test]
     fn event_batch_that_the_server_rejects_is_split_until_only_the_invalid_event_is_dropped() {
         let mut queue = bounded(10, 1 << 20);
-        queue.add(xids(&["a", "bad", "c"]));
+        add(&mut queue, xids(&["a", "bad", "c"]));
         let mut refused = Vec::new();
         let mut reported = Vec::new();
         while let Some(batch) = queue.batch(10) {

@@ -22,7 +22,7 @@ use super::{
     queue::Queue,
     record::Record,
 };
-use crate::{AgentError, state_dir::StateDir};
+use crate::{AgentError, category::Category, state_dir::StateDir};
 
 /// Name of the queue file in the state directory.
 const FILE: &str = "events.queue";
@@ -176,15 +176,16 @@ impl OutboxWriter {
         if !records.is_empty() {
             self.append(&records, true);
         }
-        let dropped = {
-            let mut queue = self.waiting.lock();
-            let before = queue.dropped();
-            queue.update_progress(position, counters, dcgm);
-            queue.add(events);
-            let dropped = queue.dropped() - before;
-            queue.count_dropped(dropped_by_source);
-            dropped
-        };
+        let mut dropped = 0;
+        // The lock is taken for each event, because the task that sends heartbeats also needs it.
+        for event in events {
+            let category = Category::of_event(&event);
+            dropped += self.waiting.lock().add(category, event);
+        }
+        let mut queue = self.waiting.lock();
+        queue.update_progress(position, counters, dcgm);
+        queue.count_dropped(dropped_by_source);
+        drop(queue);
         self.log_dropped(dropped, dropped_by_source);
     }
 
@@ -195,13 +196,13 @@ impl OutboxWriter {
                 dropped,
                 events,
                 bytes,
-                "health event queue is full; dropped the least severe events"
+                "health event queue is full; dropped the most frequent events"
             );
         }
         if dropped_by_source > 0 {
             tracing::warn!(
                 dropped = dropped_by_source,
-                "GPU event buffer overflowed; dropped the least severe events"
+                "GPU event buffer overflowed; dropped the most frequent events"
             );
         }
     }
