@@ -211,5 +211,5 @@ groups:
         for: 10m
         labels: {severity: warning}
         annotations:
-          summary: A replica cannot load the health policy, so GPU events only make nodes degraded
+          summary: A replica cannot load the health policy, so only the built-in rules apply
           runbook_url: docs/health-policy.md#shadow-rules-and-failing-rules

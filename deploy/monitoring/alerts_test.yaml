@@ -376,7 +376,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: navarch}
             exp_annotations:
-              summary: A replica cannot load the health policy, so GPU events only make nodes degraded
+              summary: A replica cannot load the health policy, so only the built-in rules apply
               runbook_url: docs/health-policy.md#shadow-rules-and-failing-rules
 
   # r2 takes over from r1 after a gap, and later stops for good. Each kind raises one alert, with the leader's severity.

@@ -30,10 +30,9 @@ impl DecidingRule {
         status: HealthStatus,
         actions: &XidActions,
     ) -> Self {
-        let decided = match (rule, status) {
-            (Some(rule), _) => format!("rule {rule}"),
-            (None, HealthStatus::Degraded) => "no rule of the policy could be evaluated".to_owned(),
-            (None, _) => "no rule matched".to_owned(),
+        let decided = match rule {
+            Some(rule) => format!("rule {rule}"),
+            None => "no rule of the policy could be evaluated".to_owned(),
         };
         Self {
             status,

@@ -30,6 +30,14 @@ pub(super) struct Evaluation {
     pub(super) observations: Option<Observations>,
 }
 
+/// The result of trying a list of rules on one event. Shadow rules do not count.
+#[derive(Clone, Copy)]
+enum Outcome<'r> {
+    Matched(&'r Rule),
+    NoMatch,
+    AllFailed,
+}
+
 impl Evaluation {
     /// Applies the policy's rules to the report's next event, which must already be in `history`.
     pub(super) fn evaluate(
@@ -64,7 +72,7 @@ impl Evaluation {
     }
 
     /// Returns the health status and name of the first matching rule, ignoring shadow (dry-run)
-    /// rules.
+    /// rules. The built-in rules follow the policy's own.
     fn first_match<'r>(
         &mut self,
         rules: &'r Rules,
@@ -81,11 +89,33 @@ impl Evaluation {
         if let Err(error) = rules.patterns.provide(&mut context) {
             tracing::error!(error, "health rules that use `matches` cannot be evaluated");
         }
-        let (mut evaluated, mut failed) = (false, rules.unusable);
-        for rule in &rules.all {
+        let own = self.try_rules(&rules.all, &context, event);
+        if let Outcome::Matched(rule) = own {
+            return (rule.result, Some(&rule.name));
+        }
+        let has_failed = matches!(own, Outcome::AllFailed);
+        match self.try_rules(rules.inherited, &context, event) {
+            // The policy's own rules might have found a problem that the built-in ones do not.
+            Outcome::Matched(rule) if !has_failed || rule.result != HealthStatus::Healthy => {
+                (rule.result, Some(&rule.name))
+            }
+            Outcome::Matched(_) | Outcome::NoMatch | Outcome::AllFailed => {
+                (HealthStatus::Degraded, None)
+            }
+        }
+    }
+
+    fn try_rules<'r>(
+        &mut self,
+        rules: &'r [Rule],
+        context: &Context<'_, '_>,
+        event: &HealthEvent,
+    ) -> Outcome<'r> {
+        let (mut evaluated, mut failed) = (false, false);
+        for rule in rules {
             match context.resolve(&rule.condition) {
                 Ok(Value::Bool(true)) if rule.shadow => self.note_shadowed(rule, event),
-                Ok(Value::Bool(true)) => return (rule.result, Some(&rule.name)),
+                Ok(Value::Bool(true)) => return Outcome::Matched(rule),
                 Ok(Value::Bool(false)) => evaluated |= !rule.shadow,
                 Ok(other) => {
                     failed |= !rule.shadow;
@@ -98,10 +128,7 @@ impl Evaluation {
                 }
             }
         }
-        match failed && !evaluated {
-            true => (HealthStatus::Degraded, None),
-            false => (HealthStatus::Healthy, None),
-        }
+        if failed && !evaluated { Outcome::AllFailed } else { Outcome::NoMatch }
     }
 
     fn note_failure(&mut self, rule: &Rule, error: impl FnOnce() -> String) {

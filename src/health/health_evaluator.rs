@@ -30,7 +30,7 @@ struct Compiled {
 impl HealthEvaluator {
     /// Evaluates a report received at `now`, taking the node's event history into account. The
     /// verdict records which policy and history revisions were used. If the policy does not compile
-    /// on this replica, check results apply unchanged and all events are degraded.
+    /// on this replica, the built-in rules decide its events.
     ///
     /// # Errors
     ///
@@ -140,9 +140,8 @@ impl HealthEvaluator {
                 tracing::error!(
                     revision,
                     %error,
-                    "the fleet's health policy does not compile on this replica; check results \
-                     still apply, but all events count as degraded until a new policy is set \
-                     with `navarch apply`"
+                    "the fleet's health policy does not compile on this replica; the built-in \
+                     rules apply until a new policy is set with `navarch apply`"
                 );
                 let fallback = Compiled {
                     policy: Arc::new(Policy::unusable(revision)),

@@ -19,7 +19,11 @@ fn report(results: &[HealthStatus], events: usize) -> ReportHealthRequest {
         status: (*status).into(),
         ..HealthCheckResult::default()
     };
-    let xid = HealthEvent { event_type: HealthEventType::Xid.into(), ..HealthEvent::default() };
+    let xid = HealthEvent {
+        event_type: HealthEventType::Xid.into(),
+        metrics: [("xid_code".to_owned(), "79".to_owned())].into(),
+        ..HealthEvent::default()
+    };
     ReportHealthRequest {
         machine_facts: Default::default(),
         coverage: Default::default(),
@@ -33,16 +37,17 @@ fn report(results: &[HealthStatus], events: usize) -> ReportHealthRequest {
 /// A policy can fail to compile when the leader runs an older version than the replica that
 /// accepted the policy.
 #[tokio::test(flavor = "current_thread")]
-async fn invalid_health_policy_rates_events_as_degraded_and_still_applies_check_results() {
-    use HealthStatus::{Degraded, Healthy, Unhealthy};
+async fn invalid_health_policy_leaves_events_to_the_built_in_rules_and_still_applies_check_results()
+{
+    use HealthStatus::{Healthy, Unhealthy};
 
     let fleet = skewed();
     let evaluator = HealthEvaluator::default();
     for (results, events, overall, decided) in [
         (&[Healthy][..], 0, Healthy, ""),
         (&[Unhealthy], 0, Unhealthy, "nvml"),
-        (&[Healthy], 2, Degraded, ""),
-        (&[Unhealthy], 2, Unhealthy, "nvml"),
+        (&[Healthy], 2, Unhealthy, "built-in/fatal-xid"),
+        (&[Unhealthy], 2, Unhealthy, "built-in/fatal-xid"),
     ] {
         let now = LogTime::from_ms(9);
         let verdict =

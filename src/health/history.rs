@@ -14,6 +14,12 @@ use navarch_proto::api::{HealthEvent, HealthEventType};
 
 use super::history_query::{HistoryFunction, HistoryQuery, VARIABLE};
 
+/// An XID floods the history if a GPU has reported it this often within [`FLOOD_WINDOW_MS`].
+const FLOOD_REPEATS: usize = 2;
+const FLOOD_WINDOW_MS: u64 = 10 * 60_000;
+/// These XIDs are always recorded, because their time shows that a memory error spared other jobs.
+const CONTAINING_XIDS: [u32; 2] = [63, 94];
+
 /// The context in which a health report is evaluated.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ReportContext<'a> {
@@ -33,14 +39,15 @@ pub type Past<'a> = ReportContext<'a>;
 /// A node's event history as queried by rules. The report's events are added one at a time.
 pub(super) struct History<'a> {
     past: ReportContext<'a>,
+    queries: &'a [HistoryQuery],
     /// Events, indexed by the numeric value of their type.
     by_kind: Vec<Vec<RememberedEvent>>,
     fresh: Vec<RememberedEvent>,
 }
 
 impl<'a> History<'a> {
-    pub(super) fn new(past: ReportContext<'a>) -> Self {
-        let mut history = Self { past, by_kind: Vec::new(), fresh: Vec::new() };
+    pub(super) fn new(past: ReportContext<'a>, queries: &'a [HistoryQuery]) -> Self {
+        let mut history = Self { past, queries, by_kind: Vec::new(), fresh: Vec::new() };
         for event in past.history.map(NodeHistory::events).unwrap_or_default() {
             history.push(*event);
         }
@@ -62,11 +69,33 @@ impl<'a> History<'a> {
     pub(super) fn join(&mut self, position: usize, event: &HealthEvent) -> RememberedEvent {
         let entry = self.entry(position, event);
         let known = self.of_kind(entry.kind).iter().any(|one| one.identity == entry.identity);
-        if !known && entry.kind != HealthEventType::Unknown {
+        if !known && entry.kind != HealthEventType::Unknown && !self.is_flood(entry) {
             self.push(entry);
             self.fresh.push(entry);
         }
         entry
+    }
+
+    /// Returns whether an event repeats an XID that no rule counts, while a rule counts another one.
+    /// All XIDs share one limit in the history, so such repeats would displace what the rule needs.
+    fn is_flood(&self, entry: RememberedEvent) -> bool {
+        let queries = || self.queries.iter().filter(|query| query.kind == entry.kind);
+        let is_of_other = |query: &HistoryQuery| query.code.is_some_and(|code| code != entry.code);
+        if !queries().any(is_of_other) || CONTAINING_XIDS.contains(&entry.code) {
+            return false;
+        }
+        let mut window_ms = FLOOD_WINDOW_MS;
+        for query in queries().filter(|query| !is_of_other(query)) {
+            match query.function {
+                HistoryFunction::Distinct => window_ms = window_ms.min(query.window_ms / 2),
+                HistoryFunction::Count | HistoryFunction::Since => return false,
+            }
+        }
+        let since = self.past.now.minus_ms(window_ms);
+        let repeats = self.of_kind(entry.kind).iter().filter(|one| {
+            (one.code, one.gpu_index) == (entry.code, entry.gpu_index) && one.at >= since
+        });
+        repeats.count() >= FLOOD_REPEATS
     }
 
     /// Like [`Self::join`], for an event that a 0.2.0 agent read from DCGM. Such an agent reports

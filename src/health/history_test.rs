@@ -72,6 +72,19 @@ fn health_rule_that_counts_past_events_matches_on_fifth_event_within_its_time_wi
 }
 
 #[test]
+fn flood_of_another_xid_does_not_displace_the_xids_that_a_rule_counts() {
+    let flood = || (0..500).map(|number| xid(31, number % 8)).collect();
+    let mut node = Node::new("history.count('xid:13', '24h') >= 3");
+    for _ in 0..2 {
+        assert!(!node.minutes_later(60).fires(xid(13, 0)));
+        node.report(flood());
+    }
+    assert!(node.fires(xid(13, 0)));
+    let both = "history.count('xid:13', '1h') > 0 || history.count('xid', '1h') >= 100";
+    assert_eq!(Node::new(both).report(flood()).overall, HealthStatus::Unhealthy);
+}
+
+#[test]
 fn health_rule_can_count_past_events_per_gpu_or_per_node() {
     let mut per_gpu = Node::new("history.gpu.count('xid', '10m') > 1");
     let mut all = Node::new("history.count('xid', '10m') > 1");

@@ -22,10 +22,10 @@
 //! | `error` | [`PolicyError`], [`ReportError`] |
 //!
 //! Rules are tried in order, and the first matching rule determines an event's result. An event
-//! that matches no rule is healthy. The worst event determines the report's result. A rule that
-//! fails to evaluate is reported and does not match. If no rule can be evaluated, the event is
-//! degraded. A shadow rule (`shadow: true`) is evaluated in order and its matches are reported, but
-//! it has no effect on the result.
+//! that matches no rule goes to the built-in rules. The worst event determines the report's result.
+//! A rule that fails to evaluate is reported and does not match. If none of a policy's own rules can
+//! be evaluated, the event is at least degraded. A shadow rule (`shadow: true`) is evaluated in order
+//! and its matches are reported, but it has no effect on the result.
 
 mod bounds;
 mod built_in;

@@ -1,4 +1,7 @@
-use std::{fmt, sync::Arc};
+use std::{
+    fmt,
+    sync::{Arc, LazyLock},
+};
 
 use navarch_config::Report;
 use navarch_host::with_deep_stack;
@@ -25,6 +28,17 @@ const COMPILER_STACK: usize = 64 << 20;
 /// Maximum estimated cost of all rules for one event. This is half of the 10 ms target, which
 /// leaves headroom on a busy machine.
 const MAX_COST_NS: u64 = 5_000_000;
+
+/// The built-in rules, as other policies inherit them. They use no history and no regular expression,
+/// so they can be evaluated in any policy's environment.
+static INHERITED: LazyLock<Vec<Rule>> = LazyLock::new(|| {
+    let compile = || Policy::compile_here("built-in policy", BUILT_IN, 0);
+    let policy = with_deep_stack("policy-compiler", COMPILER_STACK, compile);
+    // The built-in conditions are shallow, so this thread will do if no other can be started.
+    let rules = policy.unwrap_or_else(|_| compile()).map(|policy| policy.rules.all);
+    let rename = |rule: Rule| Rule { name: format!("built-in/{}", rule.name), ..rule };
+    rules.into_iter().flatten().map(rename).collect()
+});
 
 /// A compiled health policy. It is immutable and cheap to share.
 pub struct Policy {
@@ -111,13 +125,15 @@ impl Policy {
         check_cost(&report, &rules, &file.rules);
         report.finish()?;
         let for_first_release = file.for_first_release();
+        let is_catch_all = |rule: &RuleText| !rule.shadow && rule.condition.trim() == "true";
+        let inherited: &[Rule] = if file.rules.iter().any(is_catch_all) { &[] } else { &INHERITED };
         Ok(Self {
             name: file.name,
             yaml: text.to_owned(),
             for_first_release,
             rules: Rules {
                 all: rules,
-                unusable: false,
+                inherited,
                 revision,
                 queries: queries.take(),
                 xid_actions: file.xid_actions,
@@ -127,7 +143,8 @@ impl Policy {
         })
     }
 
-    /// Returns the fallback for a policy that does not compile. It treats every event as degraded.
+    /// Returns the fallback for a policy that does not compile. The built-in rules decide every
+    /// event.
     pub(super) fn unusable(revision: u64) -> Self {
         Self {
             name: "unusable".to_owned(),
@@ -135,7 +152,7 @@ impl Policy {
             for_first_release: Ok(()),
             rules: Rules {
                 all: Vec::new(),
-                unusable: true,
+                inherited: &INHERITED,
                 revision,
                 queries: Vec::new(),
                 xid_actions: XidActions::new(),
@@ -163,7 +180,7 @@ impl Policy {
     }
 
     /// Returns a warning if a GPU that falls off the bus would leave its node in service. That is
-    /// almost never intended, and shows that a policy has lost the built-in rules.
+    /// almost never intended.
     pub fn warning(&self) -> Option<String> {
         let event = HealthEvent {
             event_type: HealthEventType::Xid.into(),
@@ -172,12 +189,14 @@ impl Policy {
             ..HealthEvent::default()
         };
         let report = ReportHealthRequest { events: vec![event], ..Default::default() };
-        let status = self.judge(&report).ok()?.events;
-        let cause = if self.rules.xid_actions.contains_key(&79) {
-            "Check the entry for 79 in `xid_actions`"
-        } else {
-            "`rules` replaces all built-in rules, which `navarch policy show` prints. To ignore one \
-             XID, omit `rules`, and write only `xid_actions: {63: none}`"
+        let verdict = self.judge(&report).ok()?;
+        let (status, result) = (verdict.events, verdict.policy_result?);
+        let cause = match result.details.get("rule") {
+            Some(rule) if !self.rules.xid_actions.contains_key(&79) => format!(
+                "Narrow or remove the rule `{rule}`; the built-in rules decide the events that no \
+                 rule matches"
+            ),
+            _ => "Check the entry for 79 in `xid_actions`".to_owned(),
         };
         (status != HealthStatus::Unhealthy).then(|| {
             format!(
@@ -198,6 +217,12 @@ impl Policy {
         self.rules.all.iter().map(|rule| rule.name.as_str())
     }
 
+    /// Returns whether the built-in rules follow the policy's own, because it has no catch-all rule.
+    #[doc(hidden)]
+    pub fn inherits_rules(&self) -> bool {
+        !self.rules.inherited.is_empty()
+    }
+
     /// Returns the names of the shadow rules, whose matches are reported but do not affect node
     /// health.
     pub fn shadow_rules(&self) -> impl Iterator<Item = &str> {
@@ -206,7 +231,8 @@ impl Policy {
 
     /// Returns the estimated worst-case cost of all rules for one event, in microseconds.
     pub fn max_cost_us(&self) -> u64 {
-        self.rules.all.iter().map(|rule| rule.cost_ns).sum::<u64>().div_ceil(1_000)
+        let rules = self.rules.all.iter().chain(self.rules.inherited);
+        rules.map(|rule| rule.cost_ns).sum::<u64>().div_ceil(1_000)
     }
 
     /// The old name of [`Self::max_cost_us`].

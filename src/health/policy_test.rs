@@ -340,9 +340,9 @@ fn xid_actions_in_health_policy_are_validated_and_override_the_built_in_actions(
         let report = ReportHealthRequest { events: vec![event], ..ReportHealthRequest::default() };
         policy(actions).unwrap().judge(&report).unwrap().overall
     };
-    assert_eq!(judge("", "63"), HealthStatus::Healthy);
+    assert_eq!(judge("", "63"), HealthStatus::Degraded);
     assert_eq!(judge("xid_actions: {63: reset-gpu}\n", "63"), HealthStatus::Unhealthy);
-    assert_eq!(judge("xid_actions: {74: none}\n", "74"), HealthStatus::Healthy);
+    assert_eq!(judge("xid_actions: {74: none}\n", "74"), HealthStatus::Degraded);
     for (actions, expected) in [
         ("xid_actions: {63: reset}\n", "unknown value `reset`"),
         ("xid_actions: {many: none}\n", "the key must be an XID number"),
@@ -398,6 +398,29 @@ fn file_with_only_xid_actions_changes_those_xids_and_keeps_the_built_in_rules() 
 }
 
 #[test]
+fn event_that_a_custom_policy_does_not_decide_goes_to_the_built_in_rules() {
+    use HealthStatus::{Degraded, Healthy, Unhealthy};
+
+    let ignore = ("event.metrics.xid_code == 48", "healthy");
+    let (built_in, custom) = (Policy::compile("", 0), Policy::compile(&policy(&[ignore]), 0));
+    let (built_in, custom) = (built_in.unwrap(), custom.unwrap());
+    for code in 0..200 {
+        let is_same = verdict_for_xid(&custom, code) == verdict_for_xid(&built_in, code);
+        assert_eq!(is_same, code != 48, "XID {code}");
+    }
+    assert!(custom.max_cost_us() >= built_in.max_cost_us() && !built_in.inherits_rules());
+    for (text, expected) in [
+        (policy(&[("event.metrics.absent > 1", "healthy")]), Unhealthy),
+        (policy(&[("true", "healthy")]) + "    shadow: true\n", Unhealthy),
+        (policy(&[ignore]) + "xid_actions: {79: none}\n", Degraded),
+        (policy(&[ignore, ("true", "healthy")]), Healthy),
+        (policy(&[ignore, ("1 == 1", "healthy")]), Healthy),
+    ] {
+        assert_eq!(verdict_for_xid(&Policy::compile(&text, 0).unwrap(), 79), expected, "{text}");
+    }
+}
+
+#[test]
 fn policy_under_which_xid_79_is_no_fault_has_a_warning() {
     let rule = |condition: &str, rest: &str| {
         format!("rules: [{{name: a, condition: '{condition}', {rest}}}]")
@@ -405,9 +428,10 @@ fn policy_under_which_xid_79_is_no_fault_has_a_warning() {
     for (text, expected) in [
         (String::new(), None),
         (rule("event.metrics.xid_code == 79", "result: unhealthy"), None),
-        (rule("event.metrics.xid_code == 63", "result: healthy"), Some("navarch policy show")),
+        (rule("event.metrics.xid_code == 63", "result: healthy"), None),
+        (rule("true", "result: healthy"), Some("the rule `a`")),
         (rule("true", "result: degraded"), Some("its node is degraded")),
-        (rule("true", "result: unhealthy, shadow: true"), Some("its node is healthy")),
+        (rule("true", "result: unhealthy, shadow: true"), None),
         ("xid_actions: {79: none}".to_owned(), Some("the entry for 79")),
     ] {
         let warning = Policy::compile(&text, 0).unwrap().warning();

@@ -39,7 +39,7 @@ impl<'a> ReportEvaluation<'a> {
         past: ReportContext<'a>,
     ) -> Result<Self, ReportError> {
         bounds::check(report)?;
-        let (history, evaluation) = (History::new(past), Evaluation::default());
+        let (history, evaluation) = (History::new(past, &rules.queries), Evaluation::default());
         Ok(Self {
             rules,
             report,

@@ -20,8 +20,8 @@ pub(super) struct Rule {
 pub(super) struct Rules {
     /// The rules, in file order.
     pub(super) all: Vec<Rule>,
-    /// Whether the policy failed to compile.
-    pub(super) unusable: bool,
+    /// The built-in rules, for the events that `all` does not decide. Empty after a catch-all rule.
+    pub(super) inherited: &'static [Rule],
     pub(super) revision: u64,
     pub(super) queries: Vec<HistoryQuery>,
     /// Per-XID actions that override NVIDIA's catalog.

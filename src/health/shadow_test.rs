@@ -12,7 +12,7 @@ fn judge(rules: &str) -> Verdict {
     let text = format!("version: v1\nrules:\n{rules}");
     let policy = Policy::compile(&text, 1).unwrap_or_else(|error| panic!("{error}"));
     let event = HealthEvent {
-        event_type: HealthEventType::Pcie.into(),
+        event_type: HealthEventType::Memory.into(),
         gpu_index: 2,
         message: "replay".to_owned(),
         ..HealthEvent::default()
@@ -30,11 +30,11 @@ fn match_of_health_rule_in_shadow_mode_is_reported_but_does_not_change_node_heal
     assert_eq!(with.shadowed.len(), 1);
     let shadowed = &with.shadowed[0];
     assert_eq!((shadowed.rule.as_str(), shadowed.result), ("trial", HealthStatus::Unhealthy));
-    assert_eq!((shadowed.event.as_str(), shadowed.events), ("GPU 2, pcie: replay", 2));
+    assert_eq!((shadowed.event.as_str(), shadowed.events), ("GPU 2, memory: replay", 2));
     assert_eq!(Verdict { shadowed: Vec::new(), ..with }, without);
     // A shadow rule after a matching rule is not evaluated.
     assert_eq!(judge(&format!("{real}{trial}")).shadowed, []);
-    // A policy with only a shadow rule behaves like an empty policy.
+    // A policy with only a shadow rule behaves like the built-in policy.
     assert_eq!(judge(trial).overall, HealthStatus::Healthy);
     let quiet = trial.replace("'true'", "'false'");
     let failing = "  - {name: failing, condition: 'event.metrics.absent > 1', result: degraded}\n";
@@ -73,10 +73,10 @@ fn raft_proposal_for_health_result_lists_rule_errors_and_matches_of_shadow_mode_
             (
                 RuleRemarkKind::Shadowed,
                 "trial",
-                "rule trial is in shadow mode and would have reported unhealthy: GPU 2, pcie: replay"
+                "rule trial is in shadow mode and would have reported unhealthy: GPU 2, memory: replay"
             ),
         ]
     );
     let event = proposal.deciding_event.expect("an event decided");
-    assert_eq!((event.event_type(), event.gpu_index), (HealthEventType::Pcie, 2));
+    assert_eq!((event.event_type(), event.gpu_index), (HealthEventType::Memory, 2));
 }

@@ -138,7 +138,7 @@ impl ProblemSource for HealthEvaluator {
         }
         Vec::from_iter(self.problem(fleet).map(|error| {
             let text = format!(
-                "the leader cannot load the health policy, so GPU events only make nodes degraded; \
+                "the leader cannot load the health policy, so only the built-in rules apply; \
                  apply a policy that its version accepts: {error}"
             );
             Problem::new(ProblemKind::HealthRule, "", text, "navarch config get")

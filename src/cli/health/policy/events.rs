@@ -139,6 +139,7 @@ impl Node {
 mod tests {
     use super::*;
 
+    const OTHER: &str = "built-in/other-xid";
     const XID: &str =
         r#"{"eventType": "HEALTH_EVENT_TYPE_XID", "gpuIndex": 3, "metrics": {"xid_code": "63"}"#;
 
@@ -162,17 +163,17 @@ mod tests {
         let plain = format!("{XID}}}");
         assert_eq!(
             results(policy, &[plain.clone(), plain.clone(), plain.clone()]),
-            ["", "", "third"]
+            [OTHER, OTHER, "third"]
         );
         let list = format!("[{plain}, {plain}, {plain}]");
-        assert_eq!(results(policy, &[list]), ["", "", "third"]);
+        assert_eq!(results(policy, &[list]), [OTHER, OTHER, "third"]);
         let at = |time: &str| format!(r#"{XID}, "timestamp": "{time}"}}"#);
         let apart =
             ["2026-01-01T00:00:00Z", "2026-01-01T00:06:00Z", "2026-01-01T00:12:00Z"].map(at);
-        assert_eq!(results(policy, &apart), ["", "", ""]);
+        assert_eq!(results(policy, &apart), [OTHER; 3]);
         let twice =
             ["2026-01-01T00:00:00Z", "2026-01-01T00:06:00Z", "2026-01-01T00:06:00Z"].map(at);
-        assert_eq!(results(policy, &twice), ["", "", ""], "the same event counts once");
+        assert_eq!(results(policy, &twice), [OTHER; 3], "the same event counts once");
     }
 
     #[test]

@@ -63,7 +63,7 @@ pub(crate) struct TestArguments {
 impl PolicyCommand {
     pub(crate) fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
         match self {
-            Self::Show(arguments) => invocation.printer.document(arguments.load()?.0.yaml()),
+            Self::Show(arguments) => show(&arguments, invocation),
             Self::Validate(arguments) => validate(&arguments, invocation),
             Self::Test(arguments) => test(&arguments, invocation),
         }
@@ -95,6 +95,20 @@ fn load(file: Option<&Path>) -> Result<(Policy, String), Failure> {
     Ok((policy, name))
 }
 
+fn show(arguments: &FileArguments, invocation: &mut Invocation) -> Result<(), Failure> {
+    let (policy, _) = arguments.load()?;
+    if !policy.inherits_rules() {
+        return invocation.printer.document(policy.yaml());
+    }
+    let mut text = policy.yaml().trim_end().to_owned();
+    text.push_str("\n\n# An event that none of these rules matches goes to the built-in policy:\n");
+    for line in load(None)?.0.yaml().lines().skip_while(|line| *line != "rules:") {
+        text.push_str(format!("# {line}").trim_end());
+        text.push('\n');
+    }
+    invocation.printer.document(&text)
+}
+
 fn validate(arguments: &FileArguments, invocation: &mut Invocation) -> Result<(), Failure> {
     let (policy, name) = arguments.load()?;
     let (rules, max_cost_us) = (policy.rule_names().count(), policy.max_cost_us());
@@ -103,9 +117,10 @@ fn validate(arguments: &FileArguments, invocation: &mut Invocation) -> Result<()
         0 => String::new(),
         count => format!(" ({count} in shadow mode)"),
     };
+    let inherited = if policy.inherits_rules() { " before the built-in ones" } else { "" };
     let text = format!(
-        "{name} is valid: {rules} rules{shadow_note}, estimated worst-case evaluation time \
-         {max_cost_us} us per event"
+        "{name} is valid: {rules} rules{shadow_note}{inherited}, estimated worst-case evaluation \
+         time {max_cost_us} us per event"
     );
     let warnings = Vec::from_iter(policy.warning());
     warnings.iter().for_each(|warning| invocation.printer.warn(warning));
@@ -115,6 +130,7 @@ fn validate(arguments: &FileArguments, invocation: &mut Invocation) -> Result<()
         "name": policy.name(),
         "rules": policy.rule_names().collect::<Vec<_>>(),
         "shadow_rules": shadow,
+        "inherits_rules": policy.inherits_rules(),
         "most_us": max_cost_us,
         "looks_at_history": policy.looks_back(),
         "warnings": warnings,

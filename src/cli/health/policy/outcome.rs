@@ -32,7 +32,7 @@ pub(super) struct Outcome {
 
 impl Outcome {
     /// Returns the name of the health rule that determined the result, even if that result is
-    /// healthy. Empty if no rule matched.
+    /// healthy. Empty if no rule could be evaluated.
     pub(super) fn rule(&self) -> &str {
         let result = self.verdict.policy_result.as_ref();
         result.and_then(|result| result.details.get("rule")).map_or("", String::as_str)
