@@ -20,7 +20,7 @@ ip link set lo up
 
 dir=$(mktemp -d)
 trap 'rm -rf "$dir"' EXIT
-export XDG_CONFIG_HOME=$dir/config NAVARCH_SERVER=127.0.0.1:50051,127.0.0.1:50052,127.0.0.1:50053
+export XDG_CONFIG_HOME=$dir/config XDG_STATE_HOME=$dir/state NAVARCH_SERVER=127.0.0.1:50051,127.0.0.1:50052,127.0.0.1:50053
 unset NAVARCH_AUTH_TOKEN NAVARCH_AGENT_TOKEN
 progress() { printf 'dev_upgrade: %3s s: %s\n' "$SECONDS" "$1"; }
 fail() {

@@ -72,6 +72,8 @@ class Programs:
         self, name: str, arguments: list[str], environment: Mapping[str, str], stdin: int | None = None, stdout: IO[bytes] | int | None = None
     ) -> subprocess.Popen[bytes]:
         """Like `start`, but `environment` has all the variables, and standard input and output can be redirected."""
+        # An agent without --state-dir must not find the state of another test.
+        environment = {**environment, "XDG_STATE_HOME": str(self.folder / "state-home")}
         with (self.folder / f"{name}.log").open("wb") as log:
             process = subprocess.Popen(arguments, env=environment, stdin=stdin, stdout=log if stdout is None else stdout, stderr=log)
         self.started.append(process)

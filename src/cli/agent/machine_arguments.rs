@@ -74,6 +74,11 @@ impl MachineArguments {
         }
     }
 
+    /// Returns whether the GPUs are simulated.
+    pub(crate) fn is_simulated(&self) -> bool {
+        self.fake_gpus.is_some()
+    }
+
     /// Checks that the path given with `--kmsg` exists.
     pub(crate) fn check_kernel_log(&self) -> Result<(), String> {
         match self.kmsg.as_ref().filter(|one| one.as_os_str() != "none" && !one.exists()) {

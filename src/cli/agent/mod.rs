@@ -4,6 +4,7 @@ mod check;
 mod check_events;
 mod machine_arguments;
 mod repair;
+mod state_dir;
 
 use std::{env, path::PathBuf, sync::Arc, time::Duration};
 
@@ -76,15 +77,16 @@ pub(crate) struct AgentArguments {
     /// Time limit for a diagnostic, after which it is killed along with its child processes
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = duration::parse_positive)]
     diagnostic_timeout: Duration,
-    /// Directory that keeps command history and health events across restarts; if unset, they are
-    /// kept in memory only
+    /// Directory that keeps the node secret, the command history and health events across restarts
+    /// [default: one for this node in /var/lib/navarch-agents for root, or else in
+    /// ~/.local/state/navarch/agents]
     #[arg(long, value_name = "DIR")]
     state_dir: Option<PathBuf>,
     /// Program that copies a fault's evidence archive off this machine and prints its URL; the
     /// archive's path is appended to the arguments
-    #[arg(long, value_name = "/PROGRAM ARG...", requires = "state_dir", value_parser = parse_upload)]
+    #[arg(long, value_name = "/PROGRAM ARG...", value_parser = parse_upload)]
     evidence_upload: Option<Diagnostic>,
-    /// Maximum number of health events to queue while reports fail; the least severe are dropped
+    /// Maximum number of health events to queue while reports fail; the most frequent are dropped
     /// first
     #[arg(long, value_name = "N", default_value_t = OutboxBounds::default().events, value_parser = parse_events)]
     event_queue_events: usize,
@@ -147,6 +149,15 @@ impl AgentArguments {
         if self.node_id.as_deref() == Some("auto") {
             let id = navarch_agent::machine_id(notices.as_ref(), &invocation.clock).await;
             self.node_id = Some(id.map_err(Failure::refused)?);
+        }
+        if self.state_dir.is_none()
+            && let Some(node_id) = self.node_id.as_deref().filter(|id| !id.is_empty())
+        {
+            let servers = &invocation.settings.endpoints;
+            self.state_dir = state_dir::default(node_id, self.machine.is_simulated(), servers);
+            if let Some(path) = &self.state_dir {
+                tracing::info!(path = %path.display(), "using the default state directory");
+            }
         }
         let upload = self.evidence_upload.take();
         let config = self.into_config(invocation);
