@@ -121,6 +121,7 @@ fn start(
     let client = Client::new(&target.endpoints, options).map_err(Error::Client)?;
     let config = AgentConfig {
         gpus: Arc::new(FakeGpus::new(&node_id(number), 8)),
+        provider: crate::PROVIDER.to_owned(),
         kernel_log: Some(log(folder, number)),
         ..AgentConfig::new(node_id(number))
     };

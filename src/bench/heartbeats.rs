@@ -175,7 +175,7 @@ fn registration(number: u64) -> api::RegisterNodeRequest {
     });
     api::RegisterNodeRequest {
         node_id: node_id(number),
-        provider: "bench".to_owned(),
+        provider: crate::PROVIDER.to_owned(),
         region: "bench-1".to_owned(),
         zone: "bench-1a".to_owned(),
         instance_type: "h100-8x".to_owned(),

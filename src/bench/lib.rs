@@ -40,6 +40,6 @@ pub use self::{
     reads::Reads,
     report::{Latency, Outcome, Report},
     reports::Reports,
-    target::{Console, ProgressLine, Target},
+    target::{Console, PROVIDER, ProgressLine, Target},
     writes::Writes,
 };

@@ -53,7 +53,7 @@ async fn nodes(load: &Load) -> Result<Vec<String>, Error> {
     }
     let request = api::RegisterNodeRequest {
         node_id: FALLBACK_NODE.to_owned(),
-        provider: "bench".to_owned(),
+        provider: crate::PROVIDER.to_owned(),
         ..Default::default()
     };
     load.prepare::<RegisterNode>("register a node for the read benchmark", request).await?;

@@ -4,6 +4,9 @@ use navarch_client::{CallOptions, ClientOptions};
 use navarch_host::{Clock, Spawner};
 use tokio_util::sync::CancellationToken;
 
+/// The provider of every node that a benchmark registers.
+pub const PROVIDER: &str = "bench";
+
 /// The replica group that a load generator calls, and the environment that the generator runs in.
 pub struct Target {
     /// Replica addresses, as `host:port` or URLs.

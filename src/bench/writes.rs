@@ -41,7 +41,7 @@ impl Writes {
 fn registration(node_id: String) -> api::RegisterNodeRequest {
     let mut request = api::RegisterNodeRequest {
         node_id,
-        provider: "bench".to_owned(),
+        provider: crate::PROVIDER.to_owned(),
         region: "bench-1".to_owned(),
         zone: "bench-1a".to_owned(),
         instance_type: "bench".to_owned(),

@@ -25,6 +25,8 @@ pub(crate) struct CommandsArguments {
     /// HTTP/2 connections to each replica [default: 8]
     #[arg(long, value_parser = count)]
     connections: Option<usize>,
+    #[command(flatten)]
+    target: load::TargetArguments,
 }
 
 impl CommandsArguments {
@@ -35,7 +37,7 @@ impl CommandsArguments {
             duration: self.duration,
             connections: self.connections,
         };
-        let outcome = benchmark.run(&load::target(invocation)?).await?;
+        let outcome = benchmark.run(&self.target.open(invocation).await?).await?;
         load::print(&outcome, &mut invocation.printer)
     }
 }

@@ -21,6 +21,8 @@ pub(crate) struct FaultsArguments {
     /// Duration of the benchmark; at most one fault is injected per agent
     #[arg(long, default_value = "30s", value_parser = duration::parse_positive)]
     duration: Duration,
+    #[command(flatten)]
+    target: load::TargetArguments,
 }
 
 impl FaultsArguments {
@@ -31,7 +33,7 @@ impl FaultsArguments {
             duration: self.duration,
             agent_token: agent_token(invocation),
         };
-        let outcome = benchmark.run(&load::target(invocation)?).await?;
+        let outcome = benchmark.run(&self.target.open(invocation).await?).await?;
         load::print(&outcome, &mut invocation.printer)
     }
 }

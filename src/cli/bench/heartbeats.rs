@@ -27,6 +27,8 @@ pub(crate) struct HeartbeatsArguments {
     /// Also send N calls per second with an invalid token
     #[arg(long, value_name = "N", default_value_t = 0, hide_default_value = true)]
     wrong_tokens: u64,
+    #[command(flatten)]
+    target: load::TargetArguments,
 }
 
 impl HeartbeatsArguments {
@@ -39,7 +41,7 @@ impl HeartbeatsArguments {
             own_secrets: self.own_secrets,
             wrong_tokens: self.wrong_tokens,
         };
-        let outcome = benchmark.run(&load::target(invocation)?).await?;
+        let outcome = benchmark.run(&self.target.open(invocation).await?).await?;
         load::print(&outcome, &mut invocation.printer)
     }
 }

@@ -2,7 +2,10 @@
 
 use std::sync::Arc;
 
+use clap::Args;
 use navarch_bench::{Console, Error, Latency, Outcome, ProgressLine, Report, Target};
+use navarch_client::rpc::ListNodes;
+use navarch_proto::api::ListNodesRequest;
 
 use crate::{
     failure::{Failure, FailureKind},
@@ -12,18 +15,54 @@ use crate::{
 };
 
 const CHECK_STATUS: &str = "run `navarch status` to check the replica group";
+const PAGE_SIZE: u32 = 1_000;
 
-/// Returns the configured replicas as a benchmark's target. SIGINT stops the benchmark early.
-pub(super) fn target(invocation: &Invocation) -> Result<Target, Failure> {
-    Ok(Target {
-        endpoints: invocation.settings.endpoints.clone(),
-        client_options: invocation.client_options(),
-        call_options: invocation.call_options(),
-        clock: invocation.clock.clone(),
-        spawner: Arc::clone(&invocation.spawner),
-        stop: signals::stop_on_signal(&invocation.spawner)?,
-        console: Arc::new(Stderr),
-    })
+/// The flags of every benchmark that calls a group.
+#[derive(Clone, Copy, Debug, Args)]
+pub(super) struct TargetArguments {
+    /// Run even if the group has nodes that no benchmark registered
+    #[arg(long)]
+    force: bool,
+}
+
+impl TargetArguments {
+    /// Returns the configured replicas as a benchmark's target. SIGINT stops the benchmark early.
+    pub(super) async fn open(self, invocation: &Invocation) -> Result<Target, Failure> {
+        if !self.force {
+            require_no_other_nodes(invocation).await?;
+        }
+        Ok(Target {
+            endpoints: invocation.settings.endpoints.clone(),
+            client_options: invocation.client_options(),
+            call_options: invocation.call_options(),
+            clock: invocation.clock.clone(),
+            spawner: Arc::clone(&invocation.spawner),
+            stop: signals::stop_on_signal(&invocation.spawner)?,
+            console: Arc::new(Stderr),
+        })
+    }
+}
+
+async fn require_no_other_nodes(invocation: &Invocation) -> Result<(), Failure> {
+    let client = invocation.client()?;
+    let mut request = ListNodesRequest { page_size: PAGE_SIZE, ..ListNodesRequest::default() };
+    loop {
+        let what = "check that the group has only benchmark nodes";
+        let page = invocation.call_on::<ListNodes>(&client, what, request.clone()).await?;
+        if let Some(node) = page.nodes.iter().find(|node| node.provider != navarch_bench::PROVIDER)
+        {
+            let message = format!(
+                "the group manages other nodes, such as {}; a benchmark can overload the replicas, \
+                 and its own nodes stay registered",
+                node.node_id
+            );
+            return Err(Failure::refused(message).help("use an empty group, or add --force"));
+        }
+        if page.next_page_token.is_empty() {
+            return Ok(());
+        }
+        request.page_token = page.next_page_token;
+    }
 }
 
 struct Stderr;

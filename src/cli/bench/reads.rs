@@ -30,6 +30,8 @@ pub(crate) struct ReadsArguments {
     /// HTTP/2 connections to each replica [default: one per 64 clients]
     #[arg(long, value_parser = count)]
     connections: Option<usize>,
+    #[command(flatten)]
+    target: load::TargetArguments,
 }
 
 impl ReadsArguments {
@@ -40,7 +42,7 @@ impl ReadsArguments {
             stale: self.consistency == Consistency::Stale,
             connections: self.connections,
         };
-        let outcome = benchmark.run(&load::target(invocation)?).await?;
+        let outcome = benchmark.run(&self.target.open(invocation).await?).await?;
         load::print(&outcome, &mut invocation.printer)
     }
 }

@@ -27,6 +27,8 @@ pub(crate) struct ReportsArguments {
     /// HTTP/2 connections to each replica [default: 4]
     #[arg(long, value_parser = count)]
     connections: Option<usize>,
+    #[command(flatten)]
+    target: load::TargetArguments,
 }
 
 impl ReportsArguments {
@@ -38,7 +40,7 @@ impl ReportsArguments {
             duration: self.duration,
             connections: self.connections,
         };
-        let outcome = benchmark.run(&load::target(invocation)?).await?;
+        let outcome = benchmark.run(&self.target.open(invocation).await?).await?;
         load::print(&outcome, &mut invocation.printer)
     }
 }

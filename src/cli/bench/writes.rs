@@ -18,6 +18,8 @@ pub(crate) struct WritesArguments {
     /// HTTP/2 connections to each replica [default: one per 64 clients]
     #[arg(long, value_parser = count)]
     connections: Option<usize>,
+    #[command(flatten)]
+    target: load::TargetArguments,
 }
 
 impl WritesArguments {
@@ -27,7 +29,7 @@ impl WritesArguments {
             duration: self.duration,
             connections: self.connections,
         };
-        let outcome = benchmark.run(&load::target(invocation)?).await?;
+        let outcome = benchmark.run(&self.target.open(invocation).await?).await?;
         load::print(&outcome, &mut invocation.printer)
     }
 }
