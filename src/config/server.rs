@@ -96,7 +96,8 @@ keys! {
         /// How long before a cloud's announced interruption the node is cordoned; at least `65m`.
         /// Default: `24h`.
         interruption_lead: duration_or_zero().valid(check_lead) => settings.interruption_lead_ms;
-        /// How long maintenance protects a faulty or unreachable machine. Default: `72h`.
+        /// How long a machine may be faulty or unreachable in maintenance before it gets an alert
+        /// and a substitute. The machine is kept. Default: `72h`.
         maintenance_limit: duration() => settings.maintenance_limit_ms;
         /// How long after a fault its first repair waits for the agent to collect evidence.
         /// Default: `2m`.

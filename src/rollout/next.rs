@@ -11,9 +11,6 @@ use navarch_provider::drift::Drift;
 
 use crate::{IsBusy, windows::window_wait};
 
-/// The longest time until the log has a heartbeat.
-const DIGEST_MS: u64 = 10_000;
-
 /// A rollout's pending nodes, grouped by whether the rollout can start on them.
 #[derive(Default)]
 pub(crate) struct Queue<'a> {
@@ -70,17 +67,12 @@ impl<'a> Queue<'a> {
             let domain = node.nearest_domain();
             let is_new = domain.is_some_and(|domain| !begun.contains(&domain));
             let is_retry = fleet.is_held_by_rollout(node, rollout);
-            let is_late = has_missed_heartbeat(fleet, node);
+            // A node that is about to be declared lost would fail as the canary.
+            let is_late = fleet.has_missed_heartbeat(node);
             (is_late, !is_retry, node.unusable().is_none(), is_new, domain, rank(node))
         });
         queue
     }
-}
-
-/// Returns whether the node may be about to be declared lost. It would then fail as the canary.
-fn has_missed_heartbeat(fleet: &FleetState, node: &Node) -> bool {
-    let limit_ms = fleet.settings().heartbeat_interval_ms.saturating_mul(3) / 2 + DIGEST_MS;
-    fleet.last_seen(node.number).is_some_and(|seen| seen.at.plus_ms(limit_ms) < fleet.log_time())
 }
 
 /// Returns the rollout's next proposal, or else the reason why its pending nodes are waiting. The
@@ -138,7 +130,7 @@ fn turns(
             first_wait.get_or_insert_with(|| wait.clone());
             continue;
         }
-        match gate.take_turn(rollout, node) {
+        match gate.plan_turn(rollout, node) {
             Ok(()) => start.push(node.id.to_string()),
             Err(denial) => {
                 first_wait.get_or_insert(denial.reason);

@@ -111,7 +111,7 @@ impl Group {
         let before = self.share.troubled();
         self.count_as_working();
         self.share.replaced += usize::from(one.replaced);
-        if fleet.is_outage_expected(one.node, now) {
+        if fleet.is_outage_expected(one.node, now) || fleet.is_kept(one.node, now) {
             return false;
         }
         let faulty_since = fleet.counted_fault_since(one.node, now);

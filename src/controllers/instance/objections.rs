@@ -16,20 +16,14 @@ pub(crate) fn of_operation(
 ) -> Option<String> {
     let node =
         fleet.node_being_terminated(instance).filter(|_| fleet.supports(Feature::Effects))?;
-    let is_needed = || {
-        let Some(pool) = fleet.pool(instance.pool.as_str()) else { return false };
-        // The machine would tie its pool to a zone that a launch group has left.
-        let mut left = pool.active_group().into_iter().flat_map(|group| &group.full_zones);
-        // As in a scale-down, launches count only once the provider has confirmed them.
-        let counts = fleet.pool_counts(pool.name.as_str());
-        counts.size().saturating_sub(counts.provisioning) < fleet.wanted_size(pool)
-            && !left.any(|one| *one.region == *instance.region && *one.zone == *instance.zone)
-    };
     let change = match node.operation()?.cause {
         // An orphan stays `terminating`, and the check of its work comes before each request.
         Cause::Orphan => return fleet.objection_to_termination(node, now),
-        _ if node.delays_termination() => "work has started on the node",
-        Cause::ScaleDown if is_needed() => "the pool needs the machine again",
+        // The clearance of the request waits for new work on a node that cannot return to service.
+        _ if node.delays_termination() && !is_final(fleet, instance) => {
+            "work has started on the node"
+        }
+        Cause::ScaleDown if is_needed(fleet, instance) => "the pool needs the machine again",
         // A free node's replacement continues, so that a flapping check cannot start it over and over.
         Cause::Fault if node.faults().next().is_none() && !node.terminates_if_free() => {
             "the node's fault has cleared"
@@ -38,6 +32,29 @@ pub(crate) fn of_operation(
         _ => return fleet.objection_to_termination(node, now),
     };
     Some(change.to_owned())
+}
+
+/// Returns whether a termination waits for its objections to end, instead of being withdrawn. After
+/// a withdrawal, maintenance would protect the machine again, and the pool would remove another.
+pub(super) fn is_final(fleet: &FleetState, instance: &Instance) -> bool {
+    is_in_maintenance(fleet, instance) && !is_needed(fleet, instance)
+}
+
+/// Returns whether a scale-down that an operator requested is terminating a machine in maintenance.
+pub(super) fn is_in_maintenance(fleet: &FleetState, instance: &Instance) -> bool {
+    let node = fleet.node_being_terminated(instance);
+    node.is_some_and(|node| fleet.is_removed_despite_maintenance(node))
+}
+
+/// Returns whether the instance's pool is below its target without it.
+fn is_needed(fleet: &FleetState, instance: &Instance) -> bool {
+    let Some(pool) = fleet.pool(instance.pool.as_str()) else { return false };
+    // The machine would tie its pool to a zone that a launch group has left.
+    let mut left = pool.active_group().into_iter().flat_map(|group| &group.full_zones);
+    // As in a scale-down, launches count only once the provider has confirmed them.
+    let counts = fleet.pool_counts(pool.name.as_str());
+    counts.size().saturating_sub(counts.provisioning) < fleet.wanted_size(pool)
+        && !left.any(|one| *one.region == *instance.region && *one.zone == *instance.zone)
 }
 
 /// Returns why a machine that no operation has drained must stay for now, such as one without a node.

@@ -1,4 +1,8 @@
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use async_trait::async_trait;
 use navarch_config::ProviderType;
@@ -132,8 +136,17 @@ impl Terminator {
             operation.is_some_and(|one| one.cause == Cause::Orphan)
         };
         let instances = instances.filter(|one| !self.calls.has(one) && !is_orphan(one));
+        let mut pools = BTreeSet::new();
         let withdrawals = instances.filter_map(|instance| {
             let why = objections::of_operation(fleet, instance, now)?;
+            // Machines in maintenance return one by one, because the pool would remove another
+            // machine in place of any that it does not need.
+            let waits = objections::is_final(fleet, instance)
+                || (objections::is_in_maintenance(fleet, instance)
+                    && !pools.insert(&instance.pool));
+            if waits {
+                return None;
+            }
             Some(Kind::WithdrawTermination(WithdrawTermination {
                 instance_id: instance.id.to_string(),
                 instance_revision: instance.revision.0,

@@ -12,6 +12,7 @@ use navarch_provider::{MachineState, ProviderError, Restart};
 use rstest::rstest;
 
 use super::{
+    maintenance_test::end_cordon,
     permits_test::{fail, with_witness},
     power::Power,
 };
@@ -220,8 +221,7 @@ async fn follow(fleet: &mut Fixture, command: &str) {
     let (advice, faults) = (remedy(fleet).unwrap(), fleet.world.node(NODE).faults().count());
     assert_eq!(advice.command(), command);
     match advice {
-        Remedy::EndMaintenance(node) => fleet.uncordon(node.as_str()),
-        Remedy::Repair(_, action) => request(fleet, action.name()),
+        Remedy::EndMaintenance(node) => end_cordon(fleet, node.as_str()),
         Remedy::Retry(id) => {
             drop(fleet.world.accept(Kind::RetryOperation(RetryOperation { operation_id: id.0 })))
         }
@@ -241,10 +241,10 @@ async fn every_remedy_removes_its_obstacle_and_clears_no_fault() {
 
     fleet.cordon(NODE, 0);
     fleet.event(NODE, xid(79, "reboot", "")).await;
-    follow(&mut fleet, "navarch node repair --action reboot m-i1").await;
+    follow(&mut fleet, "navarch uncordon m-i1").await;
     fleet.finish_drain(NODE).await;
     fleet.answer(NODE, "reboot", "not run").await;
     let id = fleet.operation(NODE).unwrap().id;
     follow(&mut fleet, &format!("navarch operation retry {id}")).await;
-    assert_eq!(fleet.progress(NODE), "operator reboot running");
+    assert_eq!(fleet.progress(NODE), "fault reboot running");
 }

@@ -1,15 +1,25 @@
 //! Tests that an operator's cordon and observe mode prevent Navarch from disrupting a machine.
 
+use std::sync::Arc;
+
 use navarch_fleet::InstanceState;
 use navarch_proto::{
     api::{HealthStatus::Unhealthy, NodeStatus},
     fleet::{
-        CancelOperation, CordonNode, CreateOperation, RecordSchedulerNodes, RejectionCode,
-        SchedulerNodeRecord, SetPoolTarget, TerminateInstance, proposal::Kind,
+        CancelOperation, CordonNode, CreateOperation, PausePool, RecordSchedulerNodes,
+        RejectionCode, SchedulerNodeRecord, SetPoolTarget, TerminateInstance, UncordonNode,
+        proposal::Kind,
     },
 };
+use navarch_provider::ProviderError;
 
-use crate::testing::fixture::{Fixture, HOUR, NODE, check, xid};
+use crate::{
+    instance::terminator::Terminator,
+    testing::{
+        cloud::Call,
+        fixture::{Fixture, HOUR, NODE, check, xid},
+    },
+};
 
 fn assert_untouched(fleet: &Fixture) {
     assert_eq!((fleet.command(NODE), fleet.requested()), (None, vec![]));
@@ -68,21 +78,158 @@ async fn node_that_the_workload_scheduler_cordoned_automatically_is_still_repair
     assert_eq!(fleet.requested().len(), 1);
 }
 
+/// Uncordons a node as `navarch uncordon` does without `--clear-faults`.
+pub(super) fn end_cordon(fleet: &Fixture, node: &str) {
+    let uncordon = UncordonNode { node_id: node.into(), keep_verdict: true, ..Default::default() };
+    fleet.world.accept(Kind::UncordonNode(uncordon));
+}
+
 #[tokio::test(flavor = "current_thread")]
-async fn faulty_node_left_cordoned_raises_an_alert_and_is_then_replaced_without_gpu_quarantine() {
+async fn faulty_node_left_cordoned_is_replaced_only_after_its_uncordon_and_without_gpu_quarantine()
+{
     let mut fleet = Fixture::new().await;
     fleet.cordon(NODE, 0);
     fleet.run(100 * HOUR).await;
     fleet.event(NODE, xid(64, "replace", "m-i1-gpu0")).await;
-    fleet.run(59 * HOUR).await;
+    fleet.run(71 * HOUR).await;
     assert_eq!(fleet.alerts(), [""; 0]);
-    fleet.run(2 * HOUR).await;
-    assert_eq!(fleet.alerts(), ["maintenance-ending/1"]);
     assert_untouched(&fleet);
-    fleet.run(11 * HOUR).await;
+    fleet.run(HOUR).await;
     fleet.boot_requested().await;
+    fleet.run(HOUR).await;
+    assert_eq!(fleet.progress(NODE), "fault drain blocked");
+    end_cordon(&fleet, NODE);
+    fleet.run(1).await;
+    assert_eq!((fleet.progress(NODE).as_str(), fleet.requested()), ("fault drain running", vec![]));
     fleet.finish_drain(NODE).await;
     assert_eq!((fleet.instance_state(NODE), fleet.quarantined()), (InstanceState::Failed, vec![]));
+}
+
+#[rstest::rstest]
+#[tokio::test(flavor = "current_thread")]
+async fn machine_that_is_broken_beyond_the_maintenance_limit_is_kept_and_gets_a_substitute(
+    #[values("off", "reboot", "replace")] trouble: &str,
+    #[values(false, true)] in_scheduler: bool,
+    #[values(5, 10)] max_nodes: u32,
+) {
+    let mut fleet = Fixture::with(|pool| pool.max_nodes = max_nodes).await;
+    fleet.world.cloud().offer_restarts();
+    if in_scheduler {
+        hold_in_scheduler(&fleet, false)
+    } else {
+        fleet.cordon(NODE, 0)
+    }
+    match trouble {
+        "off" => fleet.lose(NODE).await,
+        action => fleet.event(NODE, xid(79, action, "m-i1-gpu0")).await,
+    }
+    fleet.run(73 * HOUR).await;
+    assert_eq!(fleet.requested().len(), usize::from(max_nodes > 5));
+    fleet.boot_requested().await;
+    fleet.run(100 * HOUR).await;
+    assert_untouched(&fleet);
+    assert_eq!(fleet.world.events("node-draining"), [""; 0]);
+    assert!(fleet.alerts().contains(&"maintenance-overdue/1".to_owned()), "{:?}", fleet.alerts());
+    // The machine uses no disruption budget, and an automatic scale-down does not take it.
+    fleet.event("m-i2", xid(119, "reset-gpu", "m-i2-gpu0")).await;
+    assert_eq!(fleet.progress("m-i2"), "fault drain running");
+    let lower = SetPoolTarget { pool: "a".to_owned(), target: 3, ..Default::default() };
+    fleet.world.accept(Kind::SetPoolTarget(lower));
+    fleet.run(1).await;
+    assert!(!fleet.progress(NODE).starts_with("scale-down"));
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn machine_that_is_fixed_after_the_maintenance_limit_returns_without_a_repair() {
+    let mut fleet = Fixture::new().await;
+    fleet.cordon(NODE, 0);
+    for _ in 0..2 {
+        fleet.report(NODE, vec![check(Unhealthy)]).await;
+    }
+    fleet.run(73 * HOUR).await;
+    fleet.boot_requested().await;
+    fleet.report(NODE, vec![]).await;
+    end_cordon(&fleet, NODE);
+    fleet.run(1).await;
+    assert_eq!((fleet.progress(NODE).as_str(), fleet.status(NODE)), ("none", NodeStatus::Active));
+}
+
+/// Cordons two nodes and lowers the target by two, at a provider that refuses the first requests.
+async fn scale_down_after_cordons(refusals: usize) -> Fixture {
+    let mut fleet = Fixture::new().await;
+    add_terminator(&mut fleet);
+    let refusal = |_| Err(ProviderError::Invalid("termination protection is on".to_owned()));
+    fleet.world.cloud().script_terminations((0..refusals).map(refusal));
+    for node in ["m-i4", "m-i5"] {
+        fleet.cordon(node, 0);
+    }
+    fleet.run(1).await;
+    fleet.scale(3);
+    fleet.run(1).await;
+    for node in ["m-i4", "m-i5"] {
+        fleet.finish_drain(node).await;
+    }
+    fleet
+}
+
+fn add_terminator(fleet: &mut Fixture) {
+    let terminator = Terminator::new(Arc::clone(&fleet.world.providers), fleet.schedulers.clone());
+    fleet.controllers.push(Box::new(terminator));
+}
+
+/// Lets ten minutes pass, and returns the nodes that are being removed or are gone.
+async fn removed(fleet: &mut Fixture) -> Vec<String> {
+    for _ in 0..60 {
+        fleet.run(10).await;
+    }
+    let is_removed = |node: &String| {
+        fleet.instance_state(node) != InstanceState::Running || fleet.operation(node).is_some()
+    };
+    (1..=5).map(|number| format!("m-i{number}")).filter(is_removed).collect()
+}
+
+#[rstest::rstest]
+#[case::at_once(0, "")]
+#[case::refused(6, "")]
+#[case::new_leader(6, "leader")]
+#[case::paused(6, "pause")]
+#[tokio::test(flavor = "current_thread")]
+async fn scale_down_after_cordons_terminates_the_cordoned_machines_and_no_other(
+    #[case] refusals: usize,
+    #[case] then: &str,
+) {
+    let mut fleet = scale_down_after_cordons(refusals).await;
+    let pause =
+        |paused| Kind::PausePool(PausePool { pool: "a".into(), paused, ..Default::default() });
+    if then == "leader" {
+        fleet.controllers.pop();
+        fleet.world.new_session();
+        add_terminator(&mut fleet);
+    } else if then == "pause" {
+        fleet.world.accept(pause(true));
+        fleet.world.cloud().take_calls();
+        removed(&mut fleet).await;
+        let calls = fleet.world.cloud().take_calls();
+        assert!(!calls.iter().any(|call| matches!(call, Call::Terminate(_))), "{calls:?}");
+        fleet.world.accept(pause(false));
+    }
+    assert_eq!(removed(&mut fleet).await, ["m-i4", "m-i5"]);
+    assert_eq!(["m-i4", "m-i5"].map(|id| fleet.instance_state(id)), [InstanceState::Terminated; 2]);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn refused_termination_of_a_cordoned_machine_is_withdrawn_if_it_is_cordoned_again() {
+    let mut fleet = scale_down_after_cordons(6).await;
+    let (node_id, command_id) = ("m-i5".to_owned(), "again".to_owned());
+    fleet.world.accept(Kind::CordonNode(CordonNode { node_id, command_id, ..Default::default() }));
+    assert_eq!(removed(&mut fleet).await, ["m-i1", "m-i4"]);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn higher_target_takes_back_only_as_many_cordoned_machines_as_it_needs() {
+    let mut fleet = scale_down_after_cordons(6).await;
+    fleet.scale(4);
+    assert_eq!(removed(&mut fleet).await, ["m-i5"]);
 }
 
 #[tokio::test(flavor = "current_thread")]

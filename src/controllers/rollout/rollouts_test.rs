@@ -5,8 +5,8 @@ use navarch_fleet::{AGENT_LABEL, LogTime, PROGRAMS_LABEL};
 use navarch_proto::{
     api::{CommandResult, HealthStatus, NodeStatus, RolloutInfo, StartRolloutRequest},
     fleet::{
-        AcknowledgeCommand, ChangeRollout, CordonNode, PausePool, PoolSpec, change_rollout::Change,
-        proposal::Kind,
+        AcknowledgeCommand, BreakerForce, BreakerScope, ChangeRollout, CordonNode, OverrideBreaker,
+        PausePool, PoolSpec, change_rollout::Change, proposal::Kind,
     },
 };
 
@@ -220,7 +220,7 @@ async fn problem_of_a_paused_rollout_names_every_node_that_failed() {
 }
 
 #[rstest::rstest]
-#[case::fault(false, "; repair its fault first: ")]
+#[case::fault(false, "; it also has a fault: ")]
 #[case::loss(true, "; it is also lost")]
 #[tokio::test(flavor = "current_thread")]
 async fn problem_of_a_node_that_a_rollout_left_cordoned_says_what_else_is_wrong_with_it(
@@ -471,4 +471,46 @@ async fn rollout_does_not_choose_a_node_that_has_missed_a_heartbeat_as_its_canar
     fleet.start(request("reboot", 1)).await.unwrap();
     assert_eq!(fleet.operation(NODE), None);
     assert!(fleet.operation("m-i2").is_some());
+}
+
+#[rstest::rstest]
+#[case::before_the_start(false)]
+#[case::before_the_drain(true)]
+#[tokio::test(flavor = "current_thread")]
+async fn silent_nodes_behind_a_zones_breaker_count_toward_max_unavailable(#[case] has_turn: bool) {
+    let mut fleet = Fixture::for_rollouts(|_| {}).await;
+    fleet
+        .controllers
+        .insert(0, Box::new(Digest::new(std::sync::Arc::clone(&fleet.world.liveness))));
+    for node in ["far-1", "far-2", "far-3"] {
+        fleet.world.register(node, "far", Some("a"));
+    }
+    fleet.run(1).await;
+    let zone = fleet.world.node("far-1").zone_key().to_string();
+    fleet.world.accept(Kind::OverrideBreaker(OverrideBreaker {
+        scope: BreakerScope::Zone.into(),
+        name: zone,
+        force: BreakerForce::Open.into(),
+        duration_ms: 24 * HOUR * 1_000,
+        reason: "network".to_owned(),
+        ..Default::default()
+    }));
+    let node_ids = vec![NODE.to_owned(), "m-i2".to_owned()];
+    let reboot = StartRolloutRequest { node_ids, pool: String::new(), ..request("reboot", 2) };
+    if has_turn {
+        let operations = fleet.controllers.remove(5);
+        fleet.start(reboot.clone()).await.unwrap();
+        fleet.controllers.push(operations);
+    }
+    fleet.silent.extend(["far-1".to_owned(), "far-2".to_owned()]);
+    fleet.run(600).await;
+    if !has_turn {
+        fleet.start(reboot).await.unwrap();
+    }
+    assert_eq!(fleet.picture(), if has_turn { "running ip" } else { "running pp" });
+    assert_eq!(fleet.world.events("node-draining"), [""; 0]);
+    assert_eq!(fleet.rollout().unavailable, Some(2 + u32::from(has_turn)));
+    fleet.silent.remove("far-1");
+    fleet.run(30).await;
+    assert_eq!(fleet.progress(NODE), "planned drain running");
 }

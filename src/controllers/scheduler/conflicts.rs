@@ -83,9 +83,7 @@ impl Subject<'_> {
         );
         let problem = Problem::of_node(ProblemKind::Waiting, node, text).since(fault.first_seen);
         let problem = Problem { key: format!("{}{DEAD_JOB}", problem.key), ..problem };
-        fleet
-            .is_protected(node, LogTime::from_ms(view.at_ms))
-            .then(|| problem.confirm_after(DEAD_FOR))
+        fleet.is_kept(node, LogTime::from_ms(view.at_ms)).then(|| problem.confirm_after(DEAD_FOR))
     }
 
     /// The GPU Operator upgrades no driver while a `DaemonSet` has more Pods than it wants. Source:

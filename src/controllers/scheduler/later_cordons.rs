@@ -65,8 +65,8 @@ async fn objections_in(
         let nodes = some_of(resumed, NAMED);
         format!(
             "Navarch could end jobs for faults from the snapshot, although the nodes are in \
-             service in {name} and may have been repaired: {nodes}; run `navarch uncordon NODE` \
-             for a repaired node, and take any other out of service in {name}"
+             service in {name} and may have been repaired: {nodes}; run `navarch uncordon NODE \
+             --clear-faults` for a repaired node, and take any other out of service in {name}"
         )
     });
     Ok(cordoned.into_iter().chain(resumed).collect())

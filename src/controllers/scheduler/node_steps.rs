@@ -139,7 +139,7 @@ fn drain_step(
 }
 
 /// Builds the proposal for a node that an operator resumed in the scheduler. Like `navarch
-/// uncordon`, it ends the drain and clears the node's unhealthy status.
+/// uncordon --clear-faults`, it ends the drain and clears the node's unhealthy status.
 fn resumed(fleet: &FleetState, node: &Node, scheduler: &str) -> Kind {
     let other = if fleet.restored_ms() > 0 { " or the pre-restore replica group" } else { "" };
     Kind::UncordonNode(UncordonNode {

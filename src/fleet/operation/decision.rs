@@ -5,9 +5,8 @@ use navarch_proto::fleet::Witness;
 
 use super::{
     gate::{Denial, Gate, GateRule},
-    model::{Cause, Operation, Step},
+    model::{Operation, Step},
     remedy::Remedy,
-    repair_action::RepairAction,
 };
 use crate::{
     node::model::Node,
@@ -142,21 +141,13 @@ fn logged_work(node: &Node, operation: &Operation) -> Option<String> {
 }
 
 /// Adds the remedy to a denial.
-fn explain(node: &Node, operation: &Operation, mut denial: Denial) -> Wait {
-    let is_held = denial.rule == GateRule::Maintenance && node.operator_hold().is_some();
-    let (id, is_faulty) = (node.id.clone(), node.faults().next().is_some());
-    let remedy = match operation.cause {
-        Cause::Fault if is_held => {
-            Some(Remedy::Repair(id, operation.goal.repair().unwrap_or(RepairAction::Replace)))
+fn explain(node: &Node, operation: &Operation, denial: Denial) -> Wait {
+    let remedy = match denial.rule {
+        GateRule::Maintenance if node.operator_hold().is_some() => {
+            Some(Remedy::EndMaintenance(node.id.clone()))
         }
-        _ if is_held => (!is_faulty).then_some(Remedy::EndMaintenance(id)),
-        _ => (denial.rule == GateRule::Backoff && operation.attempts > 0)
-            .then_some(Remedy::Retry(operation.id)),
+        GateRule::Backoff if operation.attempts > 0 => Some(Remedy::Retry(operation.id)),
+        _ => None,
     };
-    if is_held {
-        let warning = || "an uncordon would clear its fault without a repair".to_owned();
-        let advice = remedy.as_ref().map_or_else(warning, Remedy::to_string);
-        denial.reason = format!("node {} is in maintenance; {advice}", node.id);
-    }
     Wait { until: denial.until, on: Obstacle::Gate(denial), remedy }
 }

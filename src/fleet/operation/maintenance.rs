@@ -1,8 +1,10 @@
 //! Whether a node is in maintenance, who put it there, and how long it stays protected.
 
+use navarch_proto::api::NodeCommandType;
+
 use super::{
     hold::{HoldOwner, OperatorHold},
-    model::Operation,
+    model::{Cause, Operation, Step},
 };
 use crate::{
     compat::{self, feature::Feature},
@@ -53,8 +55,17 @@ impl FleetState {
         })
     }
 
-    /// Returns when a faulty or unreachable node in maintenance may be repaired or terminated
-    /// automatically again. Returns `None` if the node is healthy or not in maintenance.
+    /// Returns whether the node's cordon is the only record of a preflight check that it failed.
+    #[doc(hidden)]
+    pub fn has_failed_preflight(&self, node: &Node) -> bool {
+        let Some(HoldOwner::Operation(id)) = node.operator_hold().map(|hold| hold.owner) else {
+            return false;
+        };
+        self.finished_operations.get(&id).is_some_and(|one| one.cause == Cause::Preflight)
+    }
+
+    /// Returns when the maintenance of a faulty or unreachable node expires or reaches
+    /// `maintenance_limit`. Returns `None` if the node is healthy or not in maintenance.
     pub fn protection_ends(&self, node: &Node) -> Option<LogTime> {
         let since = node.maintenance_since()?.max(node.broken_since()?);
         let limit = since.plus_ms(self.settings.maintenance_limit_ms);
@@ -62,19 +73,69 @@ impl FleetState {
         Some(hold.and_then(|hold| hold.until).map_or(limit, |until| until.min(limit)))
     }
 
-    /// Returns whether maintenance keeps Navarch from repairing or terminating the node's machine.
+    /// Returns whether the state machine refuses to repair, terminate or substitute the node's
+    /// machine because of maintenance. The leader goes by [`Self::is_kept`].
     pub fn is_protected(&self, node: &Node, now: LogTime) -> bool {
         node.maintenance_since().is_some() && self.protection_ends(node).is_none_or(|end| now < end)
     }
 
-    /// Returns whether maintenance keeps a scale-down from removing the node. It does not if an
-    /// operator has since scaled the pool down, or is removing the pool.
+    /// Returns whether the state machine refuses a scale-down of the node because of maintenance.
+    pub(crate) fn refuses_scale_down(&self, node: &Node, now: LogTime) -> bool {
+        self.is_protected(node, now) && !self.is_scale_down_requested(node)
+    }
+
+    /// Returns whether maintenance keeps the leader from repairing or terminating the node's
+    /// machine. Unlike the state machine's protection, this outlasts `maintenance_limit`.
+    #[doc(hidden)]
+    pub fn is_kept(&self, node: &Node, now: LogTime) -> bool {
+        match self.supports(Feature::LeaderPlans) {
+            true => node.maintenance_since().is_some(),
+            false => self.is_protected(node, now),
+        }
+    }
+
+    /// Returns whether maintenance keeps the leader from choosing the node for a scale-down.
     pub fn is_protected_from_scale_down(&self, node: &Node, now: LogTime) -> bool {
+        self.is_kept(node, now) && !self.is_scale_down_requested(node)
+    }
+
+    /// Returns whether an operator has scaled the node's pool down since the maintenance began, or
+    /// is removing the pool.
+    fn is_scale_down_requested(&self, node: &Node) -> bool {
         let pool = node.pool.as_ref().and_then(|pool| self.pool(pool.as_str()));
-        let is_requested = pool.is_some_and(|pool| {
+        pool.is_some_and(|pool| {
             self.is_retiring(pool.name.as_str()) || pool.scaled_down_at >= node.maintenance_since()
-        });
-        self.is_protected(node, now) && !is_requested
+        })
+    }
+
+    /// Returns whether the node has been broken in maintenance for `maintenance_limit`.
+    #[doc(hidden)]
+    pub fn is_maintenance_overdue(&self, node: &Node, now: LogTime) -> bool {
+        let since = node.maintenance_since().zip(node.broken_since());
+        since.is_some_and(|(held, broken)| {
+            held.max(broken).plus_ms(self.settings.maintenance_limit_ms) <= now
+        }) && self.is_kept(node, now)
+    }
+
+    /// Returns whether a scale-down is terminating the node's machine although it was in
+    /// maintenance then, and no operator has repeated the cordon or drain since.
+    ///
+    /// The pool forgets an operator's scale-down once its last surplus machine is terminating, which
+    /// is before the provider is called. That the step has passed the gate is then the permission.
+    #[doc(hidden)]
+    pub fn is_removed_despite_maintenance(&self, node: &Node) -> bool {
+        let removal = node
+            .operation()
+            .filter(|one| one.cause == Cause::ScaleDown && one.step() == Some(Step::Terminate));
+        let Some(started_at) = removal.and_then(|one| one.started_at) else { return false };
+        // Repeating the cordon of a healthy node does not change when its maintenance began.
+        let is_repeated = || {
+            self.commands_of(node.id.as_str()).iter().any(|one| {
+                matches!(one.command_type, NodeCommandType::Cordon | NodeCommandType::Drain)
+                    && started_at <= one.issued_at
+            })
+        };
+        node.maintenance_since().is_some_and(|since| since < started_at) && !is_repeated()
     }
 
     /// Returns whether maintenance, a rollout or a cloud interruption explains the node's faults

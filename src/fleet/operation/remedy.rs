@@ -2,16 +2,14 @@
 
 use std::fmt;
 
-use super::{model::OperationId, repair_action::RepairAction};
+use super::model::OperationId;
 use crate::{ids::NodeId, problem::model::Problem};
 
 /// What an operator can run to remove the obstacle of an operation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Remedy {
-    /// Uncordons a node that has no fault, which the uncordon would clear.
+    /// Uncordons a node, which keeps its faults and lets their repair run.
     EndMaintenance(NodeId),
-    /// Requests the repair of a faulty node, which also runs during maintenance.
-    Repair(NodeId, RepairAction),
     /// Skips the delay before the next attempt.
     Retry(OperationId),
 }
@@ -21,9 +19,6 @@ impl Remedy {
     pub fn command(&self) -> String {
         match self {
             Self::EndMaintenance(node) => Problem::command("uncordon", node.as_str()),
-            Self::Repair(node, action) => {
-                Problem::command(&format!("node repair --action {}", action.name()), node.as_str())
-            }
             Self::Retry(id) => format!("navarch operation retry {id}"),
         }
     }
@@ -34,10 +29,6 @@ impl fmt::Display for Remedy {
         let command = self.command();
         match self {
             Self::EndMaintenance(_) => write!(formatter, "run `{command}` to end the maintenance"),
-            Self::Repair(..) => write!(
-                formatter,
-                "run `{command}` to repair it now; an uncordon would clear its fault without a repair"
-            ),
             Self::Retry(_) => write!(formatter, "`{command}` skips the retry delay"),
         }
     }

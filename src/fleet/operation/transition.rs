@@ -149,6 +149,9 @@ impl FleetState {
         let Some(step) = operation.step() else {
             return Some(self.after_last_step(node, operation, own, now));
         };
+        if let Some(change) = self.substitution(node, operation, most_urgent.as_ref(), now) {
+            return Some(change);
+        }
         if let Some(result) = self.step_result(node, operation, step, now) {
             return Some(result);
         }
@@ -185,6 +188,46 @@ impl FleetState {
                 && truncated(&need.reason, MAX_REASON_BYTES) != &*operation.reason =>
             {
                 Some(Transition::Restate(need))
+            }
+            _ => None,
+        }
+    }
+
+    /// Blocks a repair that has waited in maintenance for `maintenance_limit`, so that its pool
+    /// launches a substitute. Such a repair is planned anew once the maintenance ends, and is
+    /// dropped if the node recovers, because the operator's work may have fixed the machine.
+    fn substitution(
+        &self,
+        node: &Node,
+        operation: &Operation,
+        need: Option<&Need>,
+        now: LogTime,
+    ) -> Option<Transition> {
+        let is_waiting = self.supports(Feature::LeaderPlans)
+            && matches!(operation.cause, Cause::Fault | Cause::Unreachable)
+            && operation.started_at.is_none()
+            && !operation.is_disrupting();
+        let cancel = |reason: &str| Transition::Finish(OperationState::Canceled, reason.to_owned());
+        match (operation.state, node.maintenance_since()) {
+            _ if !is_waiting => None,
+            (OperationState::Running, Some(_)) => {
+                let is_due = need.is_some()
+                    && self.is_maintenance_overdue(node, now)
+                    && self.offers(node, Step::LaunchReplacement);
+                let reason = "the node's maintenance has outlasted `server.maintenance_limit`";
+                is_due.then(|| Transition::Block(reason.to_owned()))
+            }
+            (OperationState::Blocked, _) if operation.attempts > 0 => None,
+            (OperationState::Blocked, Some(_)) => {
+                node.broken_since().is_none().then(|| cancel("the node has recovered"))
+            }
+            (OperationState::Blocked, None)
+                if node.lifecycle().released_at > Some(operation.created_at) =>
+            {
+                Some(match need {
+                    Some(need) => self.creation(node, need.clone()),
+                    None => cancel("the node has no confirmed fault after its maintenance"),
+                })
             }
             _ => None,
         }
@@ -302,7 +345,7 @@ impl FleetState {
         let is_protected = match operation.cause {
             Cause::Interruption | Cause::Operator => false,
             Cause::ScaleDown => self.is_protected_from_scale_down(node, now),
-            _ => self.is_protected(node, now),
+            _ => self.is_kept(node, now),
         };
         is_protected
             && (operation.is_disrupting() || operation.cause >= Cause::Planned)

@@ -141,7 +141,10 @@ impl FleetState {
         }
         let end = match node.operation().filter(|one| self.has_begun(node, one)) {
             Some(operation) => format!("navarch operation cancel {}", operation.id),
-            None => format!("navarch uncordon {}", node.id),
+            None if node.operator_hold().is_some() && !node.health.latched => {
+                format!("navarch uncordon {}", node.id)
+            }
+            None => format!("navarch uncordon {} --clear-faults", node.id),
         };
         let names = if names.is_empty() { "no pool" } else { &names };
         Some((

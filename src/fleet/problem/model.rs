@@ -73,8 +73,8 @@ named_enum! {
         NodeNotReady = "node-not-ready",
         /// A drain, an operation or a rollout waits without an end in sight.
         Waiting = "waiting",
-        /// Maintenance will soon stop protecting a broken machine.
-        MaintenanceEnding = "maintenance-ending",
+        /// A machine has been broken in maintenance for longer than `maintenance_limit`.
+        MaintenanceOverdue = "maintenance-overdue",
         /// Another controller's mark has long kept a broken node from its repair.
         LastingMark = "lasting-mark",
         /// Two machines use the same node ID.

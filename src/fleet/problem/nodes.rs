@@ -41,18 +41,16 @@ pub(super) fn problems(fleet: &FleetState, now: LogTime) -> Vec<Problem> {
     let (mut all, mut gate) = (Vec::new(), fleet.gate(now));
     for (node, operation) in fleet.operations() {
         let wait = gate.decide(node, None).wait();
-        let problem = blocked(node, operation);
+        let problem = blocked(node, operation).filter(|_| !fleet.is_maintenance_overdue(node, now));
         let problem = problem.or_else(|| stopped(&gate, node, operation, wait.as_ref()?));
         let problem = problem.or_else(|| without_agent(node, operation, now));
         let waits_for_work = wait.is_some_and(|one| matches!(one.on, Obstacle::Work(_)));
         let problem =
             problem.or_else(|| retrying(node, operation, now).filter(|_| !waits_for_work));
         all.extend(problem.filter(|_| !is_left_to_operator(fleet, node, operation, now)));
-        match operation.hand_over {
-            Some(_) => all.extend(with_owner(node, operation, now)),
-            None => all.extend(protection_ending(fleet, node, now)),
-        }
+        all.extend(operation.hand_over.as_ref().and_then(|_| with_owner(node, operation, now)));
     }
+    all.extend(fleet.tracked_nodes().filter_map(|node| overdue_maintenance(fleet, node, now)));
     for node in fleet.nodes.inactive_or_withheld() {
         if let Some(problem) = returned_drain(fleet, node) {
             all.push(problem);
@@ -150,7 +148,7 @@ fn stopped(gate: &Gate<'_>, node: &Node, operation: &Operation, wait: &Wait) -> 
         GateRule::Observe => Duration::ZERO,
         GateRule::Breaker if gate.fleet().stopped_by(node, gate.now()).is_none() => SHORT,
         GateRule::Breaker | GateRule::Pause => LONG,
-        GateRule::Maintenance => return failed_attempt(node),
+        GateRule::Maintenance => return failed_attempt(gate.fleet(), node),
         GateRule::Budget if operation.goal == Step::HandOver => {
             let wait = format!("it is not handed over yet: {denial}");
             return Some(needs_replacement(node, operation, &wait));
@@ -167,22 +165,28 @@ fn stopped(gate: &Gate<'_>, node: &Node, operation: &Operation, wait: &Wait) -> 
     Some(problem.since(step_since(operation)).alert_after(lasting))
 }
 
-/// Warns that a broken node's maintenance cordon will soon stop blocking automatic repairs. The
-/// warning covers the last sixth of the maintenance time limit: 12 hours by default.
-fn protection_ending(fleet: &FleetState, node: &Node, now: LogTime) -> Option<Problem> {
-    // The operator knows about an expiry time that they chose.
-    let until = node.operator_hold().and_then(|hold| hold.until);
-    let ends = fleet.protection_ends(node).filter(|ends| now < *ends && Some(*ends) != until)?;
-    let since = ends.minus_ms(fleet.settings().maintenance_limit_ms / 6);
-    (since <= now).then(|| {
-        let text = format!(
-            "node {} is in maintenance and is faulty or unreachable; Navarch may repair or \
-             replace it from {} on, unless you cordon it again",
-            node.id,
-            ends.to_timestamp()
-        );
-        Problem::of_node(ProblemKind::MaintenanceEnding, node, text).since(since)
-    })
+/// Reports a broken node whose maintenance has long held back a repair, or kept a machine that is
+/// paid for.
+fn overdue_maintenance(fleet: &FleetState, node: &Node, now: LogTime) -> Option<Problem> {
+    let instance = fleet.instance_of(node);
+    let is_held_back = match node.operation() {
+        Some(operation) => operation.hand_over.is_none() && !operation.is_disrupting(),
+        None => instance.is_some(),
+    };
+    if !is_held_back || fleet.is_leaving(node) || !fleet.is_maintenance_overdue(node, now) {
+        return None;
+    }
+    let substitute = instance.filter(|one| one.is_being_replaced());
+    let substitute = substitute.and_then(|one| one.replaced_by.as_ref());
+    let text = format!(
+        "node {} has been faulty or unreachable in maintenance for longer than \
+         `server.maintenance_limit`; Navarch keeps its machine{}; end the maintenance, or cordon \
+         the node again if the work continues",
+        node.id,
+        substitute.map(|id| format!(" beside the substitute {id}")).unwrap_or_default()
+    );
+    let problem = Problem::of_node(ProblemKind::MaintenanceOverdue, node, text);
+    Some(problem.since(fleet.protection_ends(node)))
 }
 
 /// Returns whether an operator has cordoned the node, and so knows that it is out of service.
@@ -195,7 +199,7 @@ fn is_in_maintenance(node: &Node) -> bool {
 fn is_left_to_operator(fleet: &FleetState, node: &Node, one: &Operation, now: LogTime) -> bool {
     matches!(one.cause, Cause::Fault | Cause::Unreachable)
         && is_in_maintenance(node)
-        && fleet.is_protected(node, now)
+        && fleet.is_kept(node, now)
 }
 
 fn observe_note(fleet: &FleetState, node: &Node) -> &'static str {
@@ -224,7 +228,7 @@ fn unattended(fleet: &FleetState, node: &Node, now: LogTime) -> Option<Problem> 
     if is_in_maintenance(node) || (fleet.has_operations() && fleet.need(node, now).is_some()) {
         return None;
     }
-    let problem = failed_attempt(node).or_else(|| no_repair(fleet, node, now));
+    let problem = failed_attempt(fleet, node).or_else(|| no_repair(fleet, node, now));
     problem.or_else(|| lost(fleet, node)).or_else(|| match fleet.node_state(node, false) {
         NodeState::Unhealthy => held(fleet, node),
         NodeState::NotReady | NodeState::Cordoned => not_ready(fleet, node, now),
@@ -233,16 +237,17 @@ fn unattended(fleet: &FleetState, node: &Node, now: LogTime) -> Option<Problem> 
 }
 
 /// Reports a node that a requested repair or a rollout has left cordoned. This replaces the node's
-/// other problems, so it mentions them: an uncordon would also clear a fault.
-fn failed_attempt(node: &Node) -> Option<Problem> {
+/// other problems, so it mentions them.
+fn failed_attempt(fleet: &FleetState, node: &Node) -> Option<Problem> {
     let hold = node.operator_hold().filter(|hold| hold.owner != HoldOwner::Operator)?;
+    let flag = if fleet.has_failed_preflight(node) { " with --clear-faults" } else { "" };
     let mut text =
-        format!("node {} stays cordoned until you uncordon it: {}", node.id, hold.reason);
+        format!("node {} stays cordoned until you uncordon it{flag}: {}", node.id, hold.reason);
     if node.is_lost() {
         text += "; it is also lost";
     }
     if let Some(fault) = node.faults().max_by_key(|fault| fault.least_repair()) {
-        text += &format!("; repair its fault first: {}", fault.message.trim_end_matches('.'));
+        text += &format!("; it also has a fault: {}", fault.message.trim_end_matches('.'));
     }
     // A rollout raises its own alert when it has more failures than it allows.
     let lasting = if matches!(hold.owner, HoldOwner::Rollout(_)) { LONG } else { Duration::ZERO };
@@ -263,7 +268,8 @@ fn no_repair(fleet: &FleetState, node: &Node, now: LogTime) -> Option<Problem> {
         None => "no repair for that is allowed".to_owned(),
     };
     let text = format!(
-        "node {} is unhealthy: {}{}; {outcome}, so repair the machine yourself and uncordon it",
+        "node {} is unhealthy: {}{}; {outcome}, so repair the machine yourself and \
+         uncordon it with --clear-faults",
         node.id,
         fault.message.trim_end_matches('.'),
         observe_note(fleet, node)
@@ -296,7 +302,10 @@ fn held(fleet: &FleetState, node: &Node) -> Option<Problem> {
         false => !fleet.offers(node, Step::Terminate),
     };
     let (reason, note) = (node.health.reason.trim_end_matches('.'), observe_note(fleet, node));
-    let text = format!("node {} is unhealthy until this is fixed: {reason}{note}", node.id);
+    // The stored text of this hold advises an uncordon, and cannot name the flag.
+    let is_manual = node.conditions().iter().any(Condition::is_wrong_values);
+    let flag = if is_manual { "; the uncordon needs --clear-faults" } else { "" };
+    let text = format!("node {} is unhealthy until this is fixed: {reason}{flag}{note}", node.id);
     let problem = is_held.then(|| Problem::of_node(ProblemKind::NodeHeld, node, text))?;
     Some(problem.since(node.health.latched_at).alert_after(LONG))
 }

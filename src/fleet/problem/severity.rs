@@ -64,7 +64,7 @@ impl ProblemKind {
             Self::NodeHeld => (Warning, "Failing check holds a node"),
             Self::NodeNotReady => (Warning, "Node is not ready for jobs"),
             Self::Waiting => (Warning, "Wait has no end in sight"),
-            Self::MaintenanceEnding => (Warning, "Maintenance ends soon"),
+            Self::MaintenanceOverdue => (Warning, "Maintenance is overdue"),
             Self::DuplicateNode => (Warning, "Two machines use one node ID"),
             Self::PoolConflict => (Warning, "Node's pool is in doubt"),
             Self::PoolSelector => (Warning, "Pool's selector misses nodes"),

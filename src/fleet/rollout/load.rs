@@ -2,6 +2,7 @@ use std::collections::BTreeSet;
 
 use super::model::{Member, Rollout};
 use crate::{
+    breaker::model::BreakerScope,
     compat::feature::Feature,
     ids::{NodeId, PoolName},
     instance::{model::Instance, state::InstanceState},
@@ -9,6 +10,9 @@ use crate::{
     operation::model::Step,
     state::FleetState,
 };
+
+/// The longest time until the log has a heartbeat.
+const DIGEST_MS: u64 = 10_000;
 
 /// The unavailable nodes and machines that count against a rollout's `max_unavailable`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -57,7 +61,51 @@ impl FleetState {
     /// Counts what is unavailable in the rollout's pools. Nodes without a pool count only if they
     /// are part of the rollout.
     pub fn rollout_load(&self, rollout: &Rollout) -> RolloutLoad {
-        self.count_load(rollout, true)
+        let mut load = self.count_load(rollout, true);
+        let silent = self.silent_behind_breakers(rollout, &load);
+        load.others.extend(silent);
+        load
+    }
+
+    /// Returns whether the log lacks a heartbeat of the node that it should have by now.
+    #[doc(hidden)]
+    pub fn has_missed_heartbeat(&self, node: &Node) -> bool {
+        let limit_ms = self.settings.heartbeat_interval_ms.saturating_mul(3) / 2 + DIGEST_MS;
+        self.last_seen(node.number).is_some_and(|seen| seen.at.plus_ms(limit_ms) < self.log_time)
+    }
+
+    /// Returns the nodes that `load` lacks because an open breaker keeps them from being declared
+    /// lost. A node counts until the log has a heartbeat from after its breaker tripped.
+    pub(crate) fn silent_behind_breakers(
+        &self,
+        rollout: &Rollout,
+        load: &RolloutLoad,
+    ) -> Vec<NodeId> {
+        if !self.breakers().any(|(_, breaker)| breaker.is_open(self.log_time)) {
+            return Vec::new();
+        }
+        let is_silent = |node: &Node| {
+            // A domain's breaker lists its unreachable nodes, so `load` has those.
+            let open = self.stopped_by(node, self.log_time);
+            let open = open.filter(|(key, _)| key.scope != BreakerScope::Domain);
+            let Some((_, breaker)) = open else { return false };
+            let seen_at = self.last_seen(node.number).map_or(node.registered_at, |seen| seen.at);
+            breaker.opening.as_ref().is_some_and(|trip| seen_at < trip.at)
+                || self.has_missed_heartbeat(node)
+        };
+        let pools: BTreeSet<_> = rollout.pools().collect();
+        let in_progress = pools.iter().flat_map(|pool| self.members_in_progress(*pool));
+        let counted: BTreeSet<_> = in_progress.map(|(id, _)| id).chain(&load.others).collect();
+        let silent = self.nodes.iter().filter(|node| {
+            pools.contains(&node.pool.as_ref())
+                && (node.pool.is_some() || rollout.member(node.id.as_str()).is_some())
+                && !node.is_gone()
+                && !node.is_out_of_service()
+                && node.spare_since.is_none()
+                && !counted.contains(&node.id)
+                && is_silent(node)
+        });
+        silent.map(|node| node.id.clone()).collect()
     }
 
     /// Returns the load that the state machine enforces at the group's feature level.

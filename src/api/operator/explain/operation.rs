@@ -89,7 +89,7 @@ pub(super) fn why_no_operation(fleet: &FleetState, node: &Node, now: LogTime) ->
     if instance.is_some_and(|one| !one.is_live()) {
         return Some("the machine is being terminated".to_owned());
     }
-    if fleet.is_protected(node, now) {
+    if fleet.is_kept(node, now) {
         return Some("the node is in maintenance".to_owned());
     }
     let limit = match instance.map(|one| one.pool.as_str()) {

@@ -129,7 +129,7 @@ impl<'a> Disposal<'a> {
     /// machine.
     fn hold(&self, node: &Node) -> Option<String> {
         let (state, remedy) = compat::orphans::hold(self.fleet, node).unwrap_or_else(|| {
-            self.fleet.is_protected(node, self.now).then_some(("in maintenance", "uncordon"))
+            self.fleet.is_kept(node, self.now).then_some(("in maintenance", "uncordon"))
         })?;
         Some(format!(
             "the machine's node {} is {state}; {remedy} the node to have the machine terminated",

@@ -109,7 +109,7 @@ fn place(
     kind: EventKind,
 ) {
     // Repeating a cordon renews its protection against a repair or a scale-down.
-    let is_safe = state.is_protected_from_scale_down(node, context.now);
+    let is_safe = state.refuses_scale_down(node, context.now);
     let earlier = node.operator_hold().filter(|_| is_safe && node.broken_since().is_none());
     let hold = OperatorHold { since: earlier.map_or(hold.since, |one| one.since), ..hold };
     // A cordon does not stop an operation's drain, so no cordon event is emitted in that case.

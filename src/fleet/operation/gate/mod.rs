@@ -18,7 +18,7 @@ use super::{
 };
 use crate::{
     compat::feature::Feature,
-    ids::PoolName,
+    ids::{NodeId, PoolName},
     instance::{model::Instance, state::InstanceState},
     node::model::Node,
     rollout::{
@@ -97,8 +97,19 @@ pub struct Gate<'a> {
     now: LogTime,
     usage: BTreeMap<PoolName, Usage>,
     loads: BTreeMap<RolloutId, RolloutLoad>,
+    /// The silent nodes that only the leader adds to each rollout's load.
+    silent: BTreeMap<RolloutId, Vec<NodeId>>,
     /// How many nodes this `Gate` has allowed a rollout to start on so far.
     turns: usize,
+}
+
+/// Which version of the rules a check uses.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Strictness {
+    /// What the state machine enforces. Replicas of different releases must agree on it.
+    Enforced,
+    /// What the leader proposes, which is less. The node's work is checked separately.
+    Planned,
 }
 
 /// A request to start one step of a node's operation.
@@ -126,7 +137,8 @@ struct Planned<'a> {
 impl FleetState {
     /// Returns an evaluator of the safety rules for this state at `now`.
     pub fn gate(&self, now: LogTime) -> Gate<'_> {
-        Gate { fleet: self, now, usage: BTreeMap::new(), loads: BTreeMap::new(), turns: 0 }
+        let (usage, loads, silent) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
+        Gate { fleet: self, now, usage, loads, silent, turns: 0 }
     }
 
     /// Returns the reason if observe mode, a pause or an open circuit breaker stops the
@@ -147,7 +159,11 @@ impl FleetState {
         let (usage, planned) = (None, None);
         let request = Request { fleet: self, now, node, operation, step, witness, usage, planned };
         let stops = [GateRule::Observe, GateRule::Pause, GateRule::Maintenance, GateRule::Breaker];
-        let denial = stops.into_iter().find_map(|rule| rules::check(rule, &request));
+        let applies = |rule: &GateRule| {
+            *rule != GateRule::Maintenance || !self.is_removed_despite_maintenance(node)
+        };
+        let denial =
+            stops.into_iter().filter(applies).find_map(|rule| rules::check_plan(rule, &request));
         let rollout = self.rollout_of(operation).filter(|one| one.state != RolloutState::Running);
         let of_rollout = || rollout.map(|one| format!("rollout {} is {}", one.id, one.state));
         match denial {
@@ -170,7 +186,7 @@ impl FleetState {
             GateRule::Breaker,
         ];
         self.with_repair(node, None, now, |request| {
-            stops.into_iter().all(|rule| rules::check(rule, request).is_none())
+            stops.into_iter().all(|rule| rules::check_plan(rule, request).is_none())
         })
     }
 
@@ -214,17 +230,17 @@ impl<'a> Gate<'a> {
     ///
     /// Fails with the first rule that denies the step.
     pub fn check(&mut self, node: &Node, step: Step, witness: Witness) -> Result<Permit, Denial> {
-        self.check_rules(node, step, witness, |_| true).map(|()| Permit(()))
+        self.check_rules(node, step, witness, Strictness::Enforced).map(|()| Permit(()))
     }
 
-    /// Checks all rules except the one about the node's work.
+    /// Checks the leader's version of all rules, except the one about the node's work.
     pub(super) fn check_apart_from_work(
         &mut self,
         node: &Node,
         step: Step,
         witness: Witness,
     ) -> Result<(), Denial> {
-        self.check_rules(node, step, witness, |rule| rule != GateRule::Witness)
+        self.check_rules(node, step, witness, Strictness::Planned)
     }
 
     fn check_rules(
@@ -232,7 +248,7 @@ impl<'a> Gate<'a> {
         node: &Node,
         step: Step,
         witness: Witness,
-        is_checked: fn(GateRule) -> bool,
+        strictness: Strictness,
     ) -> Result<(), Denial> {
         let Some(operation) = node.operation() else {
             let reason = format!("node {} has no operation", node.id);
@@ -240,13 +256,15 @@ impl<'a> Gate<'a> {
         };
         let (fleet, now) = (self.fleet, self.now);
         let usage = self.usage_of(node).copied();
-        let planned = fleet.rollout_of(operation).map(|rollout| {
-            let load = self.load_of(rollout);
-            Planned { rollout, load, ahead: None }
-        });
+        let load = fleet.rollout_of(operation).map(|one| (one, self.load_for(one, strictness)));
+        let planned = load.as_ref().map(|(rollout, load)| Planned { rollout, load, ahead: None });
         let request = Request { fleet, now, node, operation, step, witness, usage, planned };
-        let mut rules = GateRule::ALL.iter().copied().filter(|rule| is_checked(*rule));
-        rules.find_map(|rule| rules::check(rule, &request)).map_or(Ok(()), Err)
+        let check = |rule: &GateRule| match strictness {
+            Strictness::Enforced => rules::check(*rule, &request),
+            Strictness::Planned if *rule == GateRule::Witness => None,
+            Strictness::Planned => rules::check_plan(*rule, &request),
+        };
+        GateRule::ALL.iter().find_map(check).map_or(Ok(()), Err)
     }
 
     /// Decides whether an instance may be marked for termination outside an operation. That is for

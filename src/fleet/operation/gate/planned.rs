@@ -2,7 +2,7 @@
 
 use navarch_proto::fleet::Witness;
 
-use super::{Denial, Gate, GateRule, Planned, Request, rules};
+use super::{Denial, Gate, GateRule, Planned, Request, Strictness, rules};
 use crate::{
     compat::feature::Feature,
     node::model::Node,
@@ -22,21 +22,41 @@ impl Gate<'_> {
     ///
     /// Fails with the first rule that keeps the rollout from starting on the node.
     pub fn take_turn(&mut self, rollout: &Rollout, node: &Node) -> Result<(), Denial> {
+        self.turn(rollout, node, Strictness::Enforced)
+    }
+
+    /// Like [`Self::take_turn`], for the leader, which also counts silent nodes behind breakers.
+    ///
+    /// # Errors
+    ///
+    /// Fails with the first rule that keeps the rollout from starting on the node.
+    #[doc(hidden)]
+    pub fn plan_turn(&mut self, rollout: &Rollout, node: &Node) -> Result<(), Denial> {
+        self.turn(rollout, node, Strictness::Planned)
+    }
+
+    fn turn(
+        &mut self,
+        rollout: &Rollout,
+        node: &Node,
+        strictness: Strictness,
+    ) -> Result<(), Denial> {
         let (fleet, now, step, witness) = (self.fleet, self.now, Step::Drain, Witness::Unspecified);
         let operation = &FleetState::planned_need(rollout).to_operation(node, now);
         let usage = self.usage_of(node).copied();
         let ahead = Some(rollout.count(MemberState::InProgress) + self.turns);
-        let load = self.load_of(rollout);
         // The cordon that this rollout set when it failed on the node must not block the retry.
         let is_retry = fleet.is_held_by_rollout(node, rollout);
-        let mut own = load.clone();
+        let mut own = self.load_for(rollout, strictness);
         own.others.retain(|id| *id != node.id);
         let planned = Some(Planned { rollout, load: &own, ahead });
         let request = Request { fleet, now, node, operation, step, witness, usage, planned };
         let rules =
             GateRule::ALL.iter().filter(|rule| !is_retry || **rule != GateRule::Maintenance);
         rules.copied().find_map(|rule| rules::check(rule, &request)).map_or(Ok(()), Err)?;
-        *load = RolloutLoad { in_progress: own.in_progress + 1, waiting: own.waiting + 1, ..own };
+        let load = self.load_of(rollout);
+        load.others.retain(|id| *id != node.id);
+        (load.in_progress, load.waiting) = (load.in_progress + 1, load.waiting + 1);
         self.turns += 1;
         if let Some(usage) = self.usage_of(node) {
             usage.planned += 1;
@@ -45,8 +65,19 @@ impl Gate<'_> {
     }
 
     /// Returns the unavailable nodes and machines that count against a rollout's `max_unavailable`.
-    pub(super) fn load_of(&mut self, rollout: &Rollout) -> &mut RolloutLoad {
+    fn load_of(&mut self, rollout: &Rollout) -> &mut RolloutLoad {
         self.loads.entry(rollout.id).or_insert_with(|| self.fleet.enforced_load(rollout))
+    }
+
+    /// Returns a copy of the rollout's load, as the state machine or the leader counts it.
+    pub(super) fn load_for(&mut self, rollout: &Rollout, strictness: Strictness) -> RolloutLoad {
+        let (fleet, mut load) = (self.fleet, self.load_of(rollout).clone());
+        if strictness == Strictness::Planned {
+            let silent = self.silent.entry(rollout.id);
+            let silent = silent.or_insert_with(|| fleet.silent_behind_breakers(rollout, &load));
+            load.others.extend_from_slice(silent);
+        }
+        load
     }
 
     /// Counts a node that a rollout is about to drain against the rollout's `max_unavailable`.

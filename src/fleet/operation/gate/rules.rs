@@ -38,6 +38,21 @@ pub(super) fn check(rule: GateRule, request: &Request<'_>) -> Option<Denial> {
     rule.deny(reason, until)
 }
 
+/// Like [`check`], as the leader plans and explains it.
+pub(super) fn check_plan(rule: GateRule, request: &Request<'_>) -> Option<Denial> {
+    match rule {
+        GateRule::Maintenance if let Some((reason, until)) = request.kept() => {
+            rule.deny(reason, until)
+        }
+        // The state machine stores the text about a mass fault, so that cannot name the flag.
+        GateRule::Breaker if request.fleet.stopped_by(request.node, request.now).is_none() => {
+            let denial = check(rule, request)?;
+            Some(Denial { reason: denial.reason + " with --clear-faults", ..denial })
+        }
+        _ => check(rule, request),
+    }
+}
+
 pub(super) fn restricted(restriction: Option<Restriction<'_>>) -> Option<Denial> {
     let reason = match restriction? {
         provider @ Restriction::Provider(_) => {
@@ -112,15 +127,11 @@ impl Request<'_> {
             // drained, but is not terminated before the announced interruption time.
             Cause::Interruption if self.step != Step::Terminate => return None,
             Cause::Interruption => Some(self.notice()?.interrupts_at().filter(|at| now < *at)?),
-            Cause::ScaleDown if !fleet.is_protected_from_scale_down(node, now) => return None,
+            Cause::ScaleDown if !fleet.refuses_scale_down(node, now) => return None,
             _ => fleet.protection_ends(node),
         };
         if fleet.is_protected(node, now) {
-            let release = match node.operator_hold() {
-                Some(_) => format!("run `navarch uncordon {}` to end the maintenance", node.id),
-                None => "the node is cordoned in its workload scheduler".to_owned(),
-            };
-            return Some((format!("node {} is in maintenance; {release}", node.id), until));
+            return Some((self.maintenance_reason(), until));
         }
         // A machine that was rebooted at the end of its maintenance gets time to come back.
         let grace_ends =
@@ -128,6 +139,31 @@ impl Request<'_> {
         let reason = "the node's maintenance has just ended, so it gets time to send a heartbeat";
         (self.cause() == Cause::Unreachable && now < grace_ends)
             .then(|| (reason.to_owned(), Some(grace_ends)))
+    }
+
+    /// Denies what would disrupt a node in maintenance, however long that has lasted.
+    fn kept(&self) -> Option<Objection> {
+        let Self { fleet, node, now, .. } = *self;
+        let hold = node.operator_hold().filter(|_| node.lifecycle().scheduler_hold_since.is_none());
+        let until = match self.cause() {
+            _ if !fleet.supports(Feature::LeaderPlans) || !fleet.is_kept(node, now) => return None,
+            _ if self.step == Step::LaunchReplacement => return None,
+            Cause::Operator => return None,
+            Cause::Interruption if self.step != Step::Terminate => return None,
+            Cause::Interruption => Some(self.notice()?.interrupts_at().filter(|at| now < *at)?),
+            Cause::ScaleDown if !fleet.is_protected_from_scale_down(node, now) => return None,
+            _ => hold.and_then(|hold| hold.until),
+        };
+        Some((self.maintenance_reason(), until))
+    }
+
+    fn maintenance_reason(&self) -> String {
+        let id = &self.node.id;
+        let release = match self.node.operator_hold() {
+            Some(_) => format!("run `navarch uncordon {id}` to end the maintenance"),
+            None => "the node is cordoned in its workload scheduler".to_owned(),
+        };
+        format!("node {id} is in maintenance; {release}")
     }
 
     fn breaker(&self) -> Option<Objection> {
