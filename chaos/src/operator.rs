@@ -34,7 +34,7 @@ impl Operator {
         let request = api::IssueCommandRequest {
             node_id,
             command_type: api::NodeCommandType::Uncordon.into(),
-            ..Default::default()
+            parameters: [("clear_faults".to_owned(), "true".to_owned())].into(),
         };
         self.call::<IssueCommand>(request).await;
     }

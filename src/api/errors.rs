@@ -66,6 +66,16 @@ pub(super) fn from_rejection(rejection: &Rejection) -> Status {
     Status::new(code(rejection.code()), rejection.message.clone())
 }
 
+/// Completes a rejection that advises an uncordon to override a fault or a notice. The state machine
+/// stores its rejections, so their texts cannot name the flag.
+pub(super) fn with_clear_faults(status: Status) -> Status {
+    let message = status.message();
+    match status.code() == Code::FailedPrecondition && message.contains("`navarch uncordon ") {
+        true => Status::failed_precondition(format!("{message}, with --clear-faults")),
+        false => status,
+    }
+}
+
 fn code(code: RejectionCode) -> Code {
     match code {
         RejectionCode::Unspecified => Code::Internal,

@@ -94,7 +94,7 @@ pub(crate) enum Command {
     Get(GetArguments),
     /// Mark nodes as unschedulable
     Cordon(CordonArguments),
-    /// Mark cordoned or unhealthy nodes as schedulable
+    /// End the cordon or drain of nodes, and keep their faults
     Uncordon(UncordonArguments),
     /// Cordon nodes and evict their workloads
     Drain(DrainArguments),

@@ -44,7 +44,7 @@ const VALID_LINES: &[&str] = &[
     "navarch rollout start --pool P --action replace --max-unavailable 2 --max-surge 1 --yes",
     "navarch rollout start -l a=b --action run:x --then reboot --max-unavailable 10% --dry-run",
     "navarch uncordon ID",
-    "navarch uncordon --rule NAME --pool P --reason because",
+    "navarch uncordon --clear-faults --rule NAME --pool P --reason because",
     "navarch breaker list",
     "navarch breaker override fleet --open --for 1h --reason because",
     "navarch breaker override zone PROVIDER/REGION/ZONE --for 1h --reason because",

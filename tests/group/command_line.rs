@@ -105,7 +105,7 @@ async fn assert_single_replica_warning(group: &Group, servers: &str) {
         client.call::<SendHeartbeat>(heartbeat, &options).await.unwrap();
     }
     report(&group.client().unwrap(), "safe", api::HealthStatus::Unhealthy).await;
-    let (_, cli_output) = run(servers, "uncordon safe");
+    let (_, cli_output) = run(servers, "uncordon safe --clear-faults");
     assert!(cli_output.contains("the node's unhealthy status is cleared"), "{cli_output}");
     let (_, cli_output) = run(servers, "status");
     assert!(

@@ -28,7 +28,7 @@ async fn post(address: &str, fields: &str) -> (u16, String) {
 /// Returns the fields that the confirmation page sends once its checkbox is checked.
 fn confirmed(page: &str) -> String {
     let value = page.split(r#"name="confirmed" value=""#).nth(1).unwrap().split('"').next();
-    format!("do=uncordon&confirmed={}", value.unwrap())
+    format!("do=clear-faults&confirmed={}", value.unwrap())
 }
 
 async fn report_xid(client: &Client, code: u32) {
@@ -85,17 +85,23 @@ async fn web_ui_rejects_a_form_submission_that_specifies_no_action() {
 }
 
 #[tokio::test]
-async fn web_ui_uncordon_requires_confirmation_of_every_active_fault() {
+async fn web_ui_uncordon_keeps_faults_and_clearing_requires_confirmation_of_each() {
     let turn = Turn::take().await;
     let (_group, client, follower) = start(&turn).await;
     // The fault appears after the page with the uncordon button was rendered.
     assert_eq!(post(&follower, "do=cordon").await.0, 200);
     report_xid(&client, 79).await;
-    let (code, first) = post(&follower, "do=uncordon").await;
+    let (code, page) = post(&follower, "do=uncordon").await;
+    assert!(
+        code == 200 && page.contains("XID 79") && !page.contains(r#"value="uncordon""#),
+        "{page}"
+    );
+    assert_eq!(status(&client).await, api::NodeStatus::Unhealthy);
+    let (code, first) = post(&follower, "do=clear-faults").await;
     assert!(code == 409 && first.contains("XID 79"), "{code}: {first}");
-    assert_eq!(post(&follower, "do=uncordon&sure=yes&confirmed=yes").await.0, 409);
+    assert_eq!(post(&follower, "do=clear-faults&sure=yes&confirmed=yes").await.0, 409);
 
-    // A second GPU fault appears while the uncordon confirmation page is shown.
+    // A second GPU fault appears while the confirmation page is shown.
     report(&client, "n", api::HealthStatus::Unhealthy).await;
     let (code, second) = post(&follower, &confirmed(&first)).await;
     assert!(code == 409 && second.contains("XID 79") && second.contains("as it is"), "{second}");
@@ -105,20 +111,18 @@ async fn web_ui_uncordon_requires_confirmation_of_every_active_fault() {
     assert!(code == 200 && page.contains("<bdi>fatal-xid</bdi>) was cleared by"), "{code}: {page}");
     assert_eq!(status(&client).await, api::NodeStatus::Active);
 
-    // When the same GPU fault recurs, resubmitting the earlier uncordon confirmation is rejected.
+    // When the same GPU fault recurs, resubmitting the earlier confirmation is rejected.
     report_xid(&client, 79).await;
     assert_eq!(post(&follower, &confirmed(&second)).await.0, 409);
 }
 
 #[tokio::test]
-async fn web_ui_requires_confirmation_to_uncordon_a_degraded_node_and_still_shows_the_cause() {
+async fn web_ui_still_shows_why_a_node_is_degraded_after_its_uncordon() {
     let turn = Turn::take().await;
     let (_group, client, follower) = start(&turn).await;
     assert_eq!(post(&follower, "do=cordon").await.0, 200);
     report(&client, "n", api::HealthStatus::Degraded).await;
-    let (code, page) = post(&follower, "do=uncordon").await;
-    assert!(code == 409 && page.contains("Degraded: "), "{code}: {page}");
-    let (_, page) = post(&follower, &confirmed(&page)).await;
+    let (_, page) = post(&follower, "do=uncordon").await;
     let why = page.split(r#"<p class="why">"#).nth(1).unwrap().split("</p>").next().unwrap();
     assert!(why.contains("as it is") && !why.contains("ticket"), "{why}");
 }
@@ -127,7 +131,7 @@ async fn web_ui_requires_confirmation_to_uncordon_a_degraded_node_and_still_show
 async fn cli_uncordon_of_a_draining_node_prints_the_cleared_gpu_fault_and_does_not_prompt() {
     let turn = Turn::take().await;
     let (_group, client, follower) = start(&turn).await;
-    for command in ["uncordon n", "uncordon n -o name"] {
+    for command in ["uncordon n --clear-faults", "uncordon n --clear-faults -o name"] {
         report_xid(&client, 79).await;
         assert_eq!(post(&follower, "do=drain").await.0, 200);
         report(&client, "n", api::HealthStatus::Healthy).await;

@@ -213,7 +213,7 @@ def enter_in_a_field_changes_nothing(browser: Browser, group: Group) -> None:
         browser.go(group.url(1, f"/ui/node?id={broken}"))
         browser.focus("#act [name=reason]")
         browser.press("by accident")
-        browser.click("[value=uncordon]")
+        browser.click("[value=clear-faults]")
         wait_for("the confirmation", lambda: "XID 79" in browser.text("#confirm"), browser.text)
         press_enter_in_each_field(browser, ["#confirm"])
         browser.go(group.url(1, "/ui/pool?name=training"))
@@ -222,7 +222,7 @@ def enter_in_a_field_changes_nothing(browser: Browser, group: Group) -> None:
     assert "by accident" not in group.navarch("events", "--since", "0")
 
 
-def uncordon_after_fault_needs_confirmation(browser: Browser, group: Group) -> None:
+def clearing_a_fault_needs_confirmation(browser: Browser, group: Group) -> None:
     """The fault occurs after the page was rendered, while the operator is typing."""
     node = group.nodes()[9]
     group.navarch("cordon", node, "--reason", "new cables")
@@ -232,12 +232,12 @@ def uncordon_after_fault_needs_confirmation(browser: Browser, group: Group) -> N
     browser.press("ticket 4417")
     group.report_xid_79(node)
     wait_for("the fault beside the form", lambda: "XID 79" in browser.text("#state"), browser.text)
-    browser.click("[value=uncordon]")
+    browser.click("[value=clear-faults]")
     wait_for("the confirmation", lambda: "XID 79" in browser.text("#confirm"), browser.text)
     assert "ticket 4417" not in group.navarch("events", "--subject", node)
     save_screenshot(browser, "confirmation")
     browser.click("[name=confirmed]")
-    browser.click("[value=uncordon]")
+    browser.click("[value=clear-faults]")
     wait_for("the cleared verdict", lambda: "(fatal-xid) was cleared by operator" in browser.text("#state"), browser.text)
     assert "ticket 4417" in group.navarch("events", "--subject", node)
     save_screenshot(browser, "node-uncordoned")
@@ -385,7 +385,7 @@ def healthy_fleet_shows_no_problems_and_observe_mode_offers_no_action(browser: B
     report_xid(group, "gpu-9", 79)
     browser.go(f"{group.url}/ui/node?id=gpu-9")
     wait_for("the remedy", lambda: "pools.watched.mode: repair" in browser.text("#state"), browser.text)
-    assert browser.run("return [...document.querySelectorAll('main :is(button[name], .button)')].map(one => one.innerText)") == ["Uncordon"]
+    assert browser.run("return [...document.querySelectorAll('main :is(button[name], .button)')].map(one => one.innerText)") == ["Clear faults…"]
     assert browser.text().count("in a test") == browser.text("#head").count("mode: repair") == 1, browser.text()
     check_layout(browser, "node-observed")
 
@@ -509,7 +509,7 @@ def main() -> None:
         stack.callback(browser.send, "DELETE", "")
         checks = [
             sign_in_requires_valid_token, node_ids_are_escaped, ui_works_with_keyboard_only, ui_updates_live, provider_errors_are_escaped,
-            enter_in_a_field_changes_nothing, uncordon_after_fault_needs_confirmation, ui_passes_accessibility_checks,
+            enter_in_a_field_changes_nothing, clearing_a_fault_needs_confirmation, ui_passes_accessibility_checks,
             button_pauses_and_resumes_the_fleet,
         ]
         for check in checks:

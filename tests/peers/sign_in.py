@@ -151,7 +151,7 @@ def in_browser(group: DevGroup, browser: Browser) -> None:
     browser.click("[value=gpu-1234]")
     browser.click("option[value=uncordon]")
     browser.click("[value=selected]")
-    shows("it has a fault")
+    shows("A node with a fault keeps it")
     browser.click(".choice a")
     browser.click("option[value=reboot]")
     browser.click("[value=matching]")

@@ -59,10 +59,10 @@ def wrong_values(programs: Programs) -> None:
     assert BAD not in active() and not (programs.folder / "rebooted").exists()
     print("ok       a restarted leader counts the third run, and no reboot returns the node to service")
 
-    assert replica.query(f"uncordon {BAD}")
+    assert replica.query(f"uncordon {BAD} --clear-faults")
     sweep("", 0, "4 passed")
     assert replica.query("node suspects") == []
-    print("ok       `uncordon` returns the node with a clean record")
+    print("ok       `uncordon --clear-faults` returns the node with a clean record")
 
 
 def cuda_errors(folder: pathlib.Path) -> None:

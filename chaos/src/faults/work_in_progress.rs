@@ -165,7 +165,9 @@ impl OpenRepair {
 
 async fn issue(client: &Client, node_id: &str, kind: NodeCommandType) -> Result<(), ChaosError> {
     let (node_id, command_type) = (node_id.to_owned(), kind.into());
-    let request = api::IssueCommandRequest { node_id, command_type, ..Default::default() };
+    // The uncordon has to override a cloud's notice. A cordon ignores the parameter.
+    let parameters = [("clear_faults".to_owned(), "true".to_owned())].into();
+    let request = api::IssueCommandRequest { node_id, command_type, parameters };
     call::<IssueCommand>(client, "cordon or uncordon a node", request).await.map(drop)
 }
 

@@ -53,7 +53,7 @@ pub(super) struct ActionForm {
     /// The request id, generated with the form so that a repeated submission is idempotent.
     request: String,
     sure: String,
-    /// The ids of the faults despite which the operator has agreed to uncordon the node.
+    /// The ids of the faults that the operator has agreed to clear.
     confirmed: String,
     nodes: Option<u32>,
     /// The duration of an acknowledgment or of a pause of the fleet. A pause of 0 has no end.
@@ -77,15 +77,14 @@ pub(super) async fn of_node(
         let command = match form.what.as_str() {
             "cordon" => NodeCommandType::Cordon,
             "uncordon" => {
+                parameters.extend([keep_faults()]);
+                NodeCommandType::Uncordon
+            }
+            "clear-faults" => {
                 if let Some(page) = unconfirmed(&ui, &principal, &named.id, &form).await? {
                     return Ok(Some(page));
                 }
-                if form.confirmed.is_empty() {
-                    // The node could become unhealthy between the fault check and the uncordon.
-                    // `keep_verdict` keeps that status, because the operator has not agreed to
-                    // clear it.
-                    parameters.insert("keep_verdict".to_owned(), "true".to_owned());
-                }
+                parameters.insert("clear_faults".to_owned(), "true".to_owned());
                 NodeCommandType::Uncordon
             }
             "drain" => NodeCommandType::Drain,
@@ -213,8 +212,13 @@ async fn of_operation(ui: &Ui, principal: &Principal, form: &ActionForm) -> Resu
     done.map(drop)
 }
 
-/// Returns a page that asks to confirm an uncordon, if the node has a fault that the operator has
-/// not acknowledged. The read is linearizable, because the fault may be newer than the page and
+/// Returns the parameter without which a leader of an earlier release clears faults at an uncordon.
+pub(super) fn keep_faults() -> (String, String) {
+    ("keep_verdict".to_owned(), "true".to_owned())
+}
+
+/// Returns a page that asks for confirmation, unless the operator has agreed to clear each fault
+/// that the node has now. The read is linearizable, because the fault may be newer than the page and
 /// than this replica's state.
 async fn unconfirmed(
     ui: &Ui,
@@ -228,7 +232,9 @@ async fn unconfirmed(
     let ctx = PageContext::new(&ui.api, principal.clone());
     // An unknown or terminated node needs no confirmation, because the uncordon fails anyway.
     let node = ctx.fleet.node(node_id).filter(|node| !node.is_gone());
-    let node = node.filter(|node| !Faults::of(node).are_confirmed_by(&form.confirmed));
+    let node = node.filter(|node| {
+        form.confirmed.is_empty() || !Faults::of(node).are_confirmed_by(&form.confirmed)
+    });
     Ok(node.map(|node| confirmation(&ctx, node, &form.reason)))
 }
 

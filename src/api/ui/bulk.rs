@@ -18,9 +18,8 @@ use navarch_proto::api::{
 use tonic::Status;
 
 use super::{
-    actions::{ISSUE_COMMAND, OPERATOR, answer, call, check_origin, check_role},
+    actions::{ISSUE_COMMAND, OPERATOR, answer, call, check_origin, check_role, keep_faults},
     error_page::failed,
-    faults::Faults,
     form::action_form,
     format::{counted, money, span, untrusted},
     node_filter::NodeFilter,
@@ -139,26 +138,12 @@ impl Bulk {
         Ok(response.plan.unwrap_or_default())
     }
 
-    /// Rejects a bulk uncordon of a faulty node. Only the node's own page lists its faults, so only
-    /// that page may override them.
-    fn check_faults(&self, id: &str) -> Result<(), String> {
-        let is_faulty =
-            self.ctx.fleet.node(id).is_some_and(|node| !Faults::of(node).are_confirmed_by(""));
-        if is_faulty && self.command() == Some(NodeCommandType::Uncordon) {
-            return Err(format!(
-                "{id}: it has a fault; open the node's page to review the fault and uncordon it"
-            ));
-        }
-        Ok(())
-    }
-
     async fn review(&self, mut ids: Vec<String>) -> Result<Html, Status> {
         let (action, label) = ACTIONS
             .into_iter()
             .find(|(action, _)| *action == self.field("action"))
             .ok_or_else(|| Status::invalid_argument("choose an action"))?;
         let mut left_out = Vec::new();
-        ids.retain(|id| self.check_faults(id).map_err(|why| left_out.push(why)).is_ok());
         let plan = if self.command().is_none() {
             Some(self.rollout(ids.clone(), true).await?)
         } else {
@@ -178,6 +163,7 @@ impl Bulk {
             @for id in &ids { input type="hidden" name="node" value=(id); }
             @if !ids.is_empty() {
                 @if let Some(plan) = &plan { (estimate(plan)) }
+                @if action == "uncordon" { p { "A node with a fault keeps it, and stays out of service." } }
                 @if action == "drain" { p class="warn" { "All of these nodes drain at the same time, which may evict their jobs." } }
                 label { "Reason" input name="reason" required maxlength="500" autocomplete="off" placeholder="Recorded in the event log"; }
             }
@@ -191,14 +177,13 @@ impl Bulk {
     }
 
     async fn issue(&self, command: NodeCommandType, id: String) -> Result<(), String> {
-        self.check_faults(&id)?;
         let mut request = IssueCommandRequest {
             node_id: id.clone(),
             command_type: command.into(),
             parameters: [("reason".to_owned(), self.field("reason").to_owned())].into(),
         };
         if command == NodeCommandType::Uncordon {
-            request.parameters.insert("keep_verdict".to_owned(), "true".to_owned());
+            request.parameters.extend([keep_faults()]);
         }
         let request_id = match self.field("request") {
             "" => String::new(),

@@ -1,4 +1,4 @@
-//! The active faults of a node, and the page that asks for confirmation before it is uncordoned.
+//! The active faults of a node, and the page that asks for confirmation before they are cleared.
 
 use maud::{Html, html};
 use navarch_fleet::{Liveness, LogTime, Node, Step};
@@ -50,7 +50,12 @@ impl Faults {
     }
 
     fn ids(&self) -> String {
-        self.0.iter().map(Fault::id).collect::<Vec<_>>().join(".")
+        // The value is never empty, because a node may be out of service without a listed fault.
+        ["yes".to_owned()]
+            .into_iter()
+            .chain(self.0.iter().map(Fault::id))
+            .collect::<Vec<_>>()
+            .join(".")
     }
 }
 
@@ -69,12 +74,12 @@ impl Fault {
 pub(super) fn confirmation(ctx: &PageContext, node: &Node, reason: &str) -> Html {
     let (id, faults) = (node.id.as_str(), Faults::of(node));
     let fields = html! {
-        h1 { (untrusted(id)) " has an active fault" }
+        h1 { (untrusted(id)) @if faults.0.is_empty() { " is out of service" } @else { " has an active fault" } }
         ul class="faults" {
             @for fault in &faults.0 { li { b class="bad" { (fault.kind) ": " } (untrusted(&fault.reason)) } }
         }
         p {
-            "Nothing has been changed yet. Uncordoning repairs nothing, and lets jobs be scheduled on this node."
+            "Nothing has been changed yet. Clearing repairs nothing, ends any cordon, and lets jobs be scheduled on this node."
             @if ctx.fleet.has_operations() {
                 @if node.health.latched { " A fault that is still reported is ignored, and counts again only if it clears and then recurs." }
                 @if let Some(operation) = node.operation() {
@@ -82,18 +87,18 @@ pub(super) fn confirmation(ctx: &PageContext, node: &Node, reason: &str) -> Html
                     @if operation.started_at.is_some() && operation.step().is_some_and(Step::ends_work) { " The operation's current step has started, and can still end jobs on the node." }
                 }
                 @if node.is_lost() { " The node stays lost until it sends a heartbeat, so its machine can still be restarted or replaced." }
-            } @else if node.health.latched { " Uncordoning also clears the unhealthy status, which returns only if the fault \
+            } @else if node.health.latched { " The unhealthy status returns only if the fault \
                  is reported again." }
         }
         label { "Reason" input name="reason" required maxlength="500" autocomplete="off" value=(reason); }
         label class="check" { input type="checkbox" name="confirmed" value=(faults.ids()) required; " Return the node to service despite the fault" }
         div class="choice" {
-            button name="do" value="uncordon" { "Uncordon anyway" }
+            button name="do" value="clear-faults" { "Clear faults" }
             a href=(node_url(id)) { "Cancel" }
         }
     };
     let main = html! {
         section class="card enter" { (action_form(ctx, "confirm", &node_url(id), &fields)) }
     };
-    bare("Confirm the uncordon", &main)
+    bare("Clear faults", &main)
 }

@@ -18,7 +18,7 @@
 //! | `format` | formatting of numbers, times and untrusted text |
 //! | `session` | session cookies |
 //! | `form`, `actions` | forms that make changes through the regular API methods |
-//! | `faults` | the confirmation before a node with an active fault is uncordoned |
+//! | `faults` | the confirmation before a node's faults are cleared |
 //! | `assets` | the style sheet and script |
 
 mod actions;

@@ -101,6 +101,14 @@ fn actions(ctx: &PageContext, node: &Node) -> Html {
     // operator's cordon puts the node into maintenance, which suspends automatic repairs.
     let can_hold =
         ctx.fleet.has_operations() && node.operator_hold().is_none() && node.spare_since.is_none();
+    let has_cordon = match ctx.fleet.has_operations() {
+        true => node.operator_hold().is_some() && !ctx.fleet.has_failed_preflight(node),
+        false => !is_active,
+    };
+    let has_faults = node.health.latched
+        || node.awaits_preflight
+        || node.hand_over().is_some()
+        || ctx.fleet.has_failed_preflight(node);
     let checks = node
         .pool
         .iter()
@@ -117,7 +125,8 @@ fn actions(ctx: &PageContext, node: &Node) -> Html {
                 (action_form(ctx, "act", &node_url(id), &html! { label { "Actions" (reason) } }))
                 (fieldset(ctx, &html! { div class="buttons" {
                     @if mode > Mode::Observe && (is_active || can_hold) { button form="act" name="do" value="cordon" { "Cordon" } }
-                    @if !is_active { button form="act" name="do" value="uncordon" { "Uncordon" } }
+                    @if has_cordon { button form="act" name="do" value="uncordon" { "Uncordon" } }
+                    @if has_faults { button form="act" name="do" value="clear-faults" { "Clear faults…" } }
                     @if mode > Mode::Observe { button form="act" name="do" value="drain" { "Drain" } }
                     @for check in checks {
                         button form="act" formnovalidate name="do" value={ "check:" (check.name) } { "Run check " (untrusted(&check.name)) }

@@ -14,6 +14,9 @@ use crate::{
     output::{ResultLine, message_value},
 };
 
+/// The parameter with which an uncordon clears the node's faults.
+pub(super) const CLEAR_FAULTS: &str = "clear_faults";
+
 /// A request to run a command on a node.
 pub(crate) struct CommandRequest {
     /// ID of the target node.
@@ -53,10 +56,16 @@ impl CommandRequest {
         &self,
         invocation: &Invocation,
     ) -> Result<api::IssueCommandResponse, Failure> {
+        let mut parameters = self.parameters.clone();
+        let clears = parameters.get(CLEAR_FAULTS).is_some_and(|value| value == "true");
+        if self.kind == CommandTypeChoice::Uncordon && !clears {
+            // Without this, a leader of an earlier release would clear the node's faults.
+            parameters.insert("keep_verdict".to_owned(), "true".to_owned());
+        }
         let request = api::IssueCommandRequest {
             node_id: self.node_id.clone(),
             command_type: api::NodeCommandType::from(self.kind).into(),
-            parameters: self.parameters.clone().into_iter().collect(),
+            parameters,
         };
         let what = if self.kind == CommandTypeChoice::RunDiagnostic {
             format!("run a diagnostic on node {}", self.node_id)

@@ -40,7 +40,7 @@ pub(crate) enum NodeCommand {
     },
     /// Mark nodes as unschedulable (same as `navarch cordon`)
     Cordon(CordonArguments),
-    /// Mark cordoned or unhealthy nodes as schedulable (same as `navarch uncordon`)
+    /// End the cordon or drain of nodes, and keep their faults (same as `navarch uncordon`)
     Uncordon(UncordonArguments),
     /// Cordon nodes and evict their workloads (same as `navarch drain`)
     Drain(DrainArguments),

@@ -23,6 +23,11 @@ impl NodeSelection {
         self.node_ids.is_empty() && self.pool.is_none() && self.selectors.is_empty()
     }
 
+    /// Returns whether the nodes are selected by name.
+    pub(crate) fn has_names(&self) -> bool {
+        !self.node_ids.is_empty()
+    }
+
     /// Returns the selected nodes' current state, and the failure for each named node that cannot be
     /// read.
     pub(crate) async fn read(

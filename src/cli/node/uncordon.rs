@@ -7,7 +7,7 @@ use navarch_util::one_line;
 
 use super::{
     get,
-    issue::{CommandRequest, send_all},
+    issue::{CLEAR_FAULTS, CommandRequest, send_all},
     selection::NodeSelection,
 };
 use crate::{
@@ -18,14 +18,18 @@ use crate::{
     output::{Format, message, message_value},
 };
 
-/// `navarch uncordon ID...`, `navarch uncordon --rule NAME`
+/// `navarch uncordon ID...`, `navarch uncordon --clear-faults --rule NAME`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct UncordonArguments {
     #[command(flatten)]
     nodes: NodeSelection,
-    /// Clear every unhealthy status that this health rule or check has set, limited to one pool
-    /// with --pool; cordons are not removed
-    #[arg(long, value_name = "NAME", requires = "reason", conflicts_with_all = ["node_ids", "labels"])]
+    /// State that the nodes' faults are gone: also clear them, override failing checks and cloud
+    /// notices, and cancel repairs and preflight checks; needs named nodes or --rule
+    #[arg(long)]
+    clear_faults: bool,
+    /// With --clear-faults, clear every unhealthy status that this health rule or check has set,
+    /// limited to one pool with --pool; cordons are not removed
+    #[arg(long, value_name = "NAME", requires_all = ["reason", "clear_faults"], conflicts_with_all = ["node_ids", "labels"])]
     rule: Option<String>,
     /// Reason to record on the node and in the event log
     #[arg(long)]
@@ -34,24 +38,25 @@ pub(crate) struct UncordonArguments {
 
 impl UncordonArguments {
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
-        let Self { nodes, rule, reason } = self;
+        let Self { nodes, clear_faults, rule, reason } = self;
         if let Some(rule) = rule {
             let pool = nodes.pool.unwrap_or_default();
             return clear(rule, pool, reason.unwrap_or_default(), invocation).await;
         }
-        // Selection by pool or label skips unhealthy nodes, because an operator should inspect each
-        // node before clearing its unhealthy status. It also skips nodes whose repair or other
-        // operation the uncordon would cancel.
-        let is_cordoned = |node: &api::NodeInfo| {
-            node.status() == api::NodeStatus::Cordoned
-                && !node.spare
-                && node.holds.iter().all(|hold| hold.owner != "operation")
-        };
+        if clear_faults && !nodes.has_names() {
+            return Err(Failure::usage("--clear-faults needs named nodes, or --rule").help(
+                "name each node that you have inspected; `navarch list` shows their faults",
+            ));
+        }
         let mut before = BTreeMap::new();
         let mut requests = Vec::new();
         for node in nodes.resolve(invocation, is_cordoned).await? {
             before.insert(node.clone(), get::fetch(invocation, &node).await?);
-            let request = CommandRequest::new(&node, CommandTypeChoice::Uncordon, reason.clone());
+            let mut request =
+                CommandRequest::new(&node, CommandTypeChoice::Uncordon, reason.clone());
+            if clear_faults {
+                request.parameters.insert(CLEAR_FAULTS.to_owned(), "true".to_owned());
+            }
             requests.push((request, String::new()));
         }
         // There is no confirmation prompt, because it would block a script that was started from a
@@ -61,10 +66,17 @@ impl UncordonArguments {
         let shows_text = matches!(invocation.printer.format(), Format::Table | Format::Wide);
         for line in &mut done {
             let after = get::fetch(invocation, &line.name).await.ok();
-            let faults = before.get(&line.name).map_or_else(String::new, |before| {
-                let lasting = after.as_ref().map(|after| consequences(before, after));
-                overridden(before) + lasting.unwrap_or_default().as_str()
-            });
+            let faults = match (before.get(&line.name), &after) {
+                (Some(before), _) if clear_faults => {
+                    let lasting = after.as_ref().map(|after| consequences(before, after));
+                    overridden(before) + lasting.unwrap_or_default().as_str()
+                }
+                (Some(before), Some(after)) => {
+                    let ended = before.operation.as_ref().filter(|_| after.operation.is_none());
+                    remaining(after) + ended.map(canceled).unwrap_or_default().as_str()
+                }
+                _ => String::new(),
+            };
             let field = |name: &str| line.value[name].as_str().unwrap_or_default();
             let outcome = match (field("left_rollout_id"), field("command_id")) {
                 ("", _) => outcome(after.as_ref()),
@@ -85,6 +97,35 @@ impl UncordonArguments {
     }
 }
 
+/// Returns whether an operator has cordoned or drained the node. Feature level 1 lists no holds.
+fn is_cordoned(node: &api::NodeInfo) -> bool {
+    node.holds.iter().any(|hold| hold.owner == "operator")
+        || (node.status() == api::NodeStatus::Cordoned && node.holds.is_empty() && !node.spare)
+}
+
+/// Describes the faults and the operation that a plain uncordon has left on the node.
+fn remaining(node: &api::NodeInfo) -> String {
+    let is_reported = |one: &&api::NodeCondition| !one.overridden && one.class != "advisory";
+    let mut conditions = node.conditions.iter().filter(is_reported);
+    let mut text = match node.unhealthy_reasons.join("; ").trim_end_matches('.') {
+        "" if node.health_status() == api::HealthStatus::Degraded => overridden(node),
+        "" => String::new(),
+        reasons => format!("; it keeps its unhealthy status: {reasons}"),
+    };
+    if !node.unhealthy_reasons.is_empty() {
+        text += &match !node.conditions.is_empty() && conditions.all(|one| one.source == "check") {
+            true => "; that status ends when its checks pass".to_owned(),
+            false => {
+                format!("; if that is over, run `navarch uncordon {} --clear-faults`", node.node_id)
+            }
+        };
+    }
+    if let Some(operation) = &node.operation {
+        text += &format!("; it has operation {} ({})", operation.id, operation.cause);
+    }
+    text
+}
+
 /// Describes the node's state after the uncordon, which does not always make the node schedulable.
 fn outcome(after: Option<&api::NodeInfo>) -> String {
     let Some(node) = after else { return "is uncordoned".to_owned() };
@@ -97,7 +138,8 @@ fn outcome(after: Option<&api::NodeInfo>) -> String {
         api::NodeStatus::Active => {
             format!("is still out of service in the scheduler ({})", node.cordoned_in_scheduler)
         }
-        status => format!("is {} again", short(status.as_str_name(), "NODE_STATUS")),
+        api::NodeStatus::Unhealthy | api::NodeStatus::Cordoned => "stays out of service".to_owned(),
+        status => format!("is {}", short(status.as_str_name(), "NODE_STATUS")),
     };
     format!("is uncordoned, but {obstacle}")
 }
@@ -197,6 +239,22 @@ mod tests {
 
     fn node(status: api::NodeStatus, health: api::HealthStatus) -> api::NodeInfo {
         api::NodeInfo { status: status.into(), health_status: health.into(), ..Default::default() }
+    }
+
+    #[test]
+    fn plain_uncordon_output_names_the_fault_that_remains_and_how_it_ends() {
+        let mut after = node(api::NodeStatus::Unhealthy, api::HealthStatus::Unhealthy);
+        (after.node_id, after.unhealthy_reasons) = ("n".to_owned(), vec!["XID 79".to_owned()]);
+        after.conditions =
+            vec![api::NodeCondition { source: "event".into(), ..Default::default() }];
+        assert_eq!(
+            outcome(Some(&after)) + &remaining(&after),
+            "is uncordoned, but stays out of service; it keeps its unhealthy status: XID 79; if \
+             that is over, run `navarch uncordon n --clear-faults`"
+        );
+        after.conditions[0].source = "check".to_owned();
+        assert!(remaining(&after).ends_with("ends when its checks pass"));
+        assert_eq!(remaining(&node(api::NodeStatus::Active, api::HealthStatus::Healthy)), "");
     }
 
     #[test]

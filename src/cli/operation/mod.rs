@@ -136,7 +136,8 @@ async fn cancel(id: String, reason: String, invocation: &mut Invocation) -> Resu
         ),
         _ => format!(
             "operation {id} is canceled, and node {node_id} is in maintenance: {message}; \
-             `navarch uncordon {node_id}` returns it to service"
+             `navarch uncordon {node_id}` lets Navarch start again, and with --clear-faults returns \
+             it to service"
         ),
     };
     print(&text, &operation, invocation)

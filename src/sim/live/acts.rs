@@ -49,11 +49,16 @@ impl LiveScene<'_> {
             },
             Step::Cordon(choice) => self.issue_command(choice, NodeCommandType::Cordon, None).await,
             Step::Drain(choice, deadline_ms) => {
-                let deadline = Some(format_millis(*deadline_ms));
+                let deadline = Some(("deadline", format_millis(*deadline_ms)));
                 self.issue_command(choice, NodeCommandType::Drain, deadline).await
             }
             Step::Uncordon(choice) => {
-                self.issue_command(choice, NodeCommandType::Uncordon, None).await
+                let keep = Some(("keep_verdict", "true".to_owned()));
+                self.issue_command(choice, NodeCommandType::Uncordon, keep).await
+            }
+            Step::ClearFaults(choice) => {
+                let clear = Some(("clear_faults", "true".to_owned()));
+                self.issue_command(choice, NodeCommandType::Uncordon, clear).await
             }
             Step::Scale { pool, nodes, hold_ms } => {
                 let request = ScalePoolRequest {
@@ -84,11 +89,15 @@ impl LiveScene<'_> {
         &self,
         choice: &Choice,
         kind: NodeCommandType,
-        deadline: Option<String>,
+        parameter: Option<(&str, String)>,
     ) -> Result<String, SimError> {
-        let chosen = self.choose(choice, |node| is_affected_by(node, kind)).await?;
+        let needs_cordon = matches!(parameter, Some(("keep_verdict", _)));
+        let is_cordoned = |node: &NodeInfo| node.holds.iter().any(|hold| hold.owner == "operator");
+        let is_meant =
+            |node: &NodeInfo| is_affected_by(node, kind) && (!needs_cordon || is_cordoned(node));
+        let chosen = self.choose(choice, is_meant).await?;
         let ids: Vec<_> = chosen.into_keys().collect();
-        self.operator.issue_command(&ids, kind, deadline).await?;
+        self.operator.issue_command(&ids, kind, parameter).await?;
         Ok(ids.join(", "))
     }
 

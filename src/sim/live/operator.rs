@@ -87,11 +87,11 @@ impl Operator {
         &self,
         node_ids: &[String],
         kind: NodeCommandType,
-        deadline: Option<String>,
+        parameter: Option<(&str, String)>,
     ) -> Result<(), SimError> {
         let reason = [("reason".to_owned(), REASON.to_owned())];
-        let deadline = deadline.map(|limit| ("deadline".to_owned(), limit));
-        let parameters = reason.into_iter().chain(deadline).collect();
+        let parameter = parameter.map(|(name, value)| (name.to_owned(), value));
+        let parameters = reason.into_iter().chain(parameter).collect();
         let request =
             IssueCommandRequest { command_type: kind.into(), parameters, ..Default::default() };
         let verb = match kind {

@@ -154,6 +154,7 @@ impl Scenario {
             | Step::Cordon(_)
             | Step::Drain(..)
             | Step::Uncordon(_)
+            | Step::ClearFaults(_)
             | Step::Scale { .. }
             | Step::Pause { .. } => None,
         });

@@ -33,8 +33,10 @@ pub(crate) enum Step {
     Cordon(Choice),
     /// Drains nodes with a deadline in milliseconds, or without one if it is 0.
     Drain(Choice, u64),
-    /// Uncordons nodes.
+    /// Uncordons nodes, and keeps their faults.
     Uncordon(Choice),
+    /// Uncordons nodes, and clears their faults.
+    ClearFaults(Choice),
     /// Sets a pool's target size, as an operator would.
     Scale {
         pool: String,
@@ -64,6 +66,7 @@ impl Step {
                 | Self::Cordon(_)
                 | Self::Drain(..)
                 | Self::Uncordon(_)
+                | Self::ClearFaults(_)
         )
     }
 }
@@ -196,6 +199,7 @@ impl fmt::Display for Step {
             Self::Cordon(choice) => write!(formatter, "cordon {choice}"),
             Self::Drain(choice, _) => write!(formatter, "drain {choice}"),
             Self::Uncordon(choice) => write!(formatter, "uncordon {choice}"),
+            Self::ClearFaults(choice) => write!(formatter, "clear the faults of {choice}"),
             Self::Scale { pool, nodes, .. } => write!(formatter, "scale {pool} to {nodes}"),
             Self::Pause { pool, resumes: false } => write!(formatter, "pause {pool}"),
             Self::Pause { pool, resumes: true } => write!(formatter, "resume {pool}"),

@@ -57,7 +57,8 @@ impl Scene {
                 let until_ms = if *deadline_ms == 0 { 0 } else { now_ms + deadline_ms };
                 self.drain(choice, until_ms).await
             }
-            Step::Uncordon(choice) => self.uncordon(choice).await,
+            Step::Uncordon(choice) => self.uncordon(choice, true).await,
+            Step::ClearFaults(choice) => self.uncordon(choice, false).await,
             Step::Scale { pool, nodes, hold_ms } => {
                 let hold_until_ms = now_ms.saturating_add(*hold_ms);
                 let (pool, target) = (pool.clone(), *nodes);
@@ -104,14 +105,19 @@ impl Scene {
         self.propose_each(self.choose(choice, is_in_service), drain).await
     }
 
-    async fn uncordon(&self, choice: &Choice) -> Result<String, String> {
+    async fn uncordon(&self, choice: &Choice, keep_verdict: bool) -> Result<String, String> {
         let ids = self.choose(choice, |node| {
-            !node.is_gone()
-                && (node.administrative != SchedulingState::Active || node.health.latched)
+            let is_out = node.administrative != SchedulingState::Active || node.health.latched;
+            !node.is_gone() && if keep_verdict { node.operator_hold().is_some() } else { is_out }
         });
         let uncordon = |node_id| {
             let reason = REASON.to_owned();
-            Kind::UncordonNode(UncordonNode { node_id, reason, ..UncordonNode::default() })
+            Kind::UncordonNode(UncordonNode {
+                node_id,
+                reason,
+                keep_verdict,
+                ..UncordonNode::default()
+            })
         };
         self.propose_each(ids, uncordon).await
     }

@@ -95,7 +95,7 @@ async fn clear(client: &Client, node_id: &str) -> Result<(), CallError> {
     let request = api::IssueCommandRequest {
         node_id: node_id.to_owned(),
         command_type: NodeCommandType::Uncordon.into(),
-        ..Default::default()
+        parameters: [("clear_faults".to_owned(), "true".to_owned())].into(),
     };
     client.call::<IssueCommand>(request, &CallOptions::within(LIMIT)).await.map(drop)
 }

@@ -109,7 +109,7 @@ impl Churn {
                 let request = api::IssueCommandRequest {
                     node_id,
                     command_type: api::NodeCommandType::Uncordon.into(),
-                    ..Default::default()
+                    parameters: [("clear_faults".to_owned(), "true".to_owned())].into(),
                 };
                 self.client.call::<IssueCommand>(request, &options()).await.ok().map(drop)
             }

@@ -199,7 +199,7 @@ fn health(fleet: &FleetState, node: &Node, now: LogTime) -> String {
              unhealthy reports are not counted before {end}"
         ),
         Some(_) => "; the unhealthy status is cleared once the GPU driver is running".to_owned(),
-        None => "; the node remains unhealthy until an operator uncordons it".to_owned(),
+        None => "; the node remains unhealthy until `navarch uncordon --clear-faults`".to_owned(),
     };
     text += &format!("; unhealthy reports so far: {}", health.unhealthy_reports);
     let spec = node.pool.as_ref().and_then(|pool| fleet.pool_spec(pool.as_str()));
@@ -337,7 +337,7 @@ mod tests {
 
     #[tokio::test(flavor = "current_thread")]
     async fn node_explanation_still_shows_unhealthy_status_after_a_healthy_report() {
-        let advice = "; the node remains unhealthy until an operator";
+        let advice = "; the node remains unhealthy until `navarch uncordon --clear-faults`";
         for (level, advice) in [(1, advice), (navarch_fleet::HIGHEST_LEVEL, "")] {
             let group = TestGroup::at_level(level);
             let (store, _) = group.leading(1);

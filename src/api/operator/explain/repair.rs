@@ -26,7 +26,7 @@ pub(super) fn waits(fleet: &FleetState, node: &Node) -> Option<Finding> {
     let text = format!(
         "{} waits until the drain's deadline, because it is unknown whether the GPUs are in use: \
          {}. To finish sooner, check for jobs and repair the machine manually, or let the agent \
-         list GPU processes. `navarch uncordon {}` cancels the repair",
+         list GPU processes. `navarch uncordon {} --clear-faults` cancels the repair",
         action.name(),
         node.label(REPAIR_WAIT_LABEL)?,
         node.id
@@ -92,7 +92,7 @@ pub(crate) fn next(fleet: &FleetState, node: &Node) -> Option<String> {
         RepairStep::Failed => {
             format!(
                 "none: {name} failed; request another repair with `navarch node repair {id}`, or \
-                 uncordon the node"
+                 uncordon it with --clear-faults"
             )
         }
     })

@@ -19,7 +19,7 @@ use tonic::Status;
 use super::adopt_mode::cluster_id;
 use crate::{
     call::{Answer, Call},
-    errors::from_rejection,
+    errors::{from_rejection, with_clear_faults},
     operator::provider::providers::{provider, refused, within},
 };
 
@@ -83,7 +83,9 @@ async fn record(
         by_operator: level >= LEVEL,
         ..AdoptMachine::default()
     };
-    let target = fleet.check_adoption(&adopt).map_err(|rejection| from_rejection(&rejection))?;
+    let target = fleet.check_adoption(&adopt).map_err(|rejection| from_rejection(&rejection));
+    let is_unhealthy = fleet.node(id).is_some_and(|node| node.health.latched);
+    let target = target.map_err(|one| if is_unhealthy { with_clear_faults(one) } else { one })?;
     let machine = read_machine(call, request, fleet, provider).await?;
     check_fit(fleet, request, &machine).map_err(Status::failed_precondition)?;
     let probe = BTreeMap::from([(labels::PROVIDER.to_owned(), name.clone())]);

@@ -16,6 +16,7 @@ use tonic::Status;
 
 use crate::{
     call::{Answer, Call},
+    errors::with_clear_faults,
     paging::page,
 };
 
@@ -97,7 +98,8 @@ pub(crate) async fn cancel_operation(
     let author = call.operator_once("CancelOperation", &request);
     let cancel = CancelOperation { operation_id: id.0, reason: request.reason, by_operator: true };
     let before = info(&call, &call.local_view(), id);
-    let committed = call.propose(Kind::CancelOperation(cancel), &author).await?;
+    let committed = call.propose(Kind::CancelOperation(cancel), &author).await;
+    let committed = committed.map_err(with_clear_faults)?;
     // Canceling a hardware test (active check) deletes its operation record, so the response is
     // built from the record as it was before the cancellation.
     let operation = info(&call, &call.local_view(), id).or_else(|| {
