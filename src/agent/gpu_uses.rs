@@ -11,6 +11,8 @@ const MAX_USES: usize = 128;
 const MAX_CGROUP_BYTES: u64 = 16 << 10;
 /// The length of a Pod's UID.
 const UID_LENGTH: usize = 36;
+/// The number of digits in a SLUID, which are in base 32. Source: `print_sluid` in Slurm.
+const SLUID_DIGITS: usize = 13;
 
 #[derive(Default)]
 pub(super) struct GpuUses(Vec<GpuUse>);
@@ -58,7 +60,8 @@ fn cgroups(proc_dir: &Path, pid: u32) -> String {
 
 /// Returns the Pod's UID or the Slurm job's number in a list of cgroups. The kubelet names a cgroup
 /// `podUID`, or `kubepods-...-podUID.slice` with underscores in the UID (`cgroup_manager_linux.go`),
-/// and Slurm `job_NUMBER` ("Control Group v2 plugin", Slurm documentation).
+/// and Slurm `job_NUMBER` ("Control Group v2 plugin", Slurm documentation). Slurm 26.05 uses the job's
+/// SLUID instead (`CgroupJobIdPaths` in cgroup.conf(5)).
 fn job_of(cgroups: &str) -> Option<String> {
     cgroups.split(['/', '\n']).find_map(|name| {
         let number = name.strip_prefix("job_").filter(|number| number.parse::<u64>().is_ok());
@@ -67,7 +70,15 @@ fn job_of(cgroups: &str) -> Option<String> {
             uid.len() == UID_LENGTH
                 && uid.chars().all(|sign| sign.is_ascii_hexdigit() || "-_".contains(sign))
         };
-        number.or(uid.filter(is_uid)).map(|job| job.replace('_', "-"))
+        let sluid = is_sluid(name).then_some(name);
+        number.or(sluid).or(uid.filter(is_uid)).map(|job| job.replace('_', "-"))
+    })
+}
+
+fn is_sluid(name: &str) -> bool {
+    name.strip_prefix('s').is_some_and(|digits| {
+        digits.len() == SLUID_DIGITS
+            && digits.bytes().all(|digit| digit.is_ascii_digit() || digit.is_ascii_uppercase())
     })
 }
 
@@ -93,6 +104,7 @@ mod tests {
                 "0::/system.slice/slurmstepd.scope/job_17/step_0/user/task_0\n".to_owned(),
                 Some("17"),
             ),
+            ("0::/slurmstepd.scope/sEKNKTV3WPV500/step_0\n".to_owned(), Some("sEKNKTV3WPV500")),
             ("3:cpuset:/\n4:memory:/slurm/uid_1000/job_9\n".to_owned(), Some("9")),
             ("0::/user.slice/podman-1.scope/job_x\n".to_owned(), None),
         ] {

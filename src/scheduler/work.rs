@@ -26,6 +26,10 @@ pub struct Work {
     pub has_unhealthy_gpu: bool,
     /// Identifies the work in the cgroups of its processes: a Pod's UID, or a Slurm job's own number.
     pub cgroup: String,
+    /// The unique ID of a Slurm job's run, which names its cgroup from Slurm 26.05 on. It may be empty.
+    pub sluid: String,
+    /// When this run began, in milliseconds since the Unix epoch, or 0 if no other run has its cgroup.
+    pub started_ms: u64,
     /// From when the work counts as unable to finish exiting, if it is exiting.
     pub stuck_at_ms: Option<u64>,
     /// Whether the work starts again after it has lost its node, and could then use a spare.
@@ -64,7 +68,7 @@ pub enum GpuSet {
 pub enum GpuName {
     /// The driver's UUID, or another ID that only the device plugin knows.
     Id(String),
-    /// The GPU's index or its minor device number, depending on the scheduler's configuration.
+    /// The GPU's index or its minor device number, depending on the release of the DRA driver.
     Number(u32),
 }
 
@@ -122,6 +126,11 @@ impl Signal {
 }
 
 impl Work {
+    /// Returns the names by which an agent can identify the work's processes.
+    pub fn cgroups(&self) -> impl Iterator<Item = &String> {
+        [&self.cgroup, &self.sluid].into_iter().filter(|name| !name.is_empty())
+    }
+
     /// Returns whether the work should long have exited.
     pub fn is_stuck(&self, now_ms: u64) -> bool {
         self.stuck_at_ms.is_some_and(|at| at <= now_ms)

@@ -45,7 +45,7 @@ impl Evicted {
         let known = self.jobs.entry(key(job)).or_insert(entry);
         if ending == Ending::Dead {
             *known = entry;
-            self.dead.insert(job.cgroup.clone());
+            self.dead.extend(job.cgroups().cloned());
         }
         self.includes_return |= job.has_returned;
     }
@@ -75,7 +75,7 @@ impl Evicted {
     fn note_dead(&mut self, work: &[Work], gpus: &JobGpus<'_>, scope: &RepairScope, now_ms: u64) {
         for job in work.iter().filter(|job| job.is_stuck(now_ms)) {
             self.held_all_gpus |= gpus.holds_all(job);
-            self.dead.insert(job.cgroup.clone());
+            self.dead.extend(job.cgroups().cloned());
         }
         self.has_only_dead_processes = self.held_all_gpus
             || (!self.dead.is_empty() && !gpus.has_working_process(scope, &self.dead));

@@ -1,5 +1,6 @@
 //! Combines what a node's scheduler and its agent know about the GPUs of each job. A job whose GPUs
-//! are unknown is in the way of every repair, and is never taken for dead.
+//! are unknown is in the way of every repair, and is never taken for dead. They are also unknown if
+//! the two disagree.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +12,7 @@ use navarch_proto::{
 use navarch_scheduler::{GpuName, GpuSet, SchedulerNode, Work};
 
 /// How long before a fault the agent must have seen a job on a GPU. The driver lists no processes on a
-/// GPU that has stopped, and a requeued job can have other GPUs under the same number.
+/// GPU that has stopped.
 const SEEN_WITHIN_MS: u64 = 90_000;
 
 /// Returns when a fault happened, which is before it was reported.
@@ -21,11 +22,14 @@ pub(super) fn failed_at_ms(fault: &Condition) -> u64 {
 }
 
 /// The GPUs of one job.
+#[derive(Default)]
 struct Held {
     uuids: BTreeSet<String>,
     is_all: bool,
     /// Whether the job has no further GPU.
     is_complete: bool,
+    /// Whether the agent contradicts the scheduler, so that nothing is known.
+    is_disputed: bool,
 }
 
 /// The jobs and GPUs of one node.
@@ -67,7 +71,7 @@ impl<'a> JobGpus<'a> {
             seen,
             gpus: node.inventory().gpus,
             stopped: fleet.stopped_gpus(node),
-            // With partitioned GPUs, Slurm numbers the parts.
+            // The parts of partitioned GPUs have numbers of their own.
             has_numbers: node
                 .inventory()
                 .metadata
@@ -108,17 +112,24 @@ impl<'a> JobGpus<'a> {
             GpuSet::Unknown => None,
             GpuSet::These(names) => names.iter().map(|name| self.uuid(name)).collect(),
         };
-        // The scheduler's answer is the current one, so it overrules what the agent saw earlier.
+        // The scheduler's answer is the current one, so it overrules what the agent saw earlier. A
+        // requeued job has the same cgroup, but may have had other GPUs.
         let is_own = |one: &&GpuUse| {
-            !one.job.is_empty() && one.job == job.cgroup && (one.is_current || named.is_none())
+            job.cgroups().any(|name| *name == one.job)
+                && (one.is_current || named.is_none())
+                && job.started_ms <= one.seen_ms
         };
         let used: BTreeSet<_> =
             self.uses().filter(is_own).map(|one| one.gpu_uuid.clone()).collect();
-        Held {
-            is_all: self.holds_all(job),
-            is_complete: named.is_some() || (job.gpus > 0 && used.len() >= job.gpus as usize),
-            uuids: named.into_iter().flatten().chain(used).collect(),
+        let (is_all, count) = (self.holds_all(job), job.gpus as usize);
+        let (is_complete, is_disputed) = match &named {
+            Some(named) => (true, !used.is_subset(named)),
+            None => (count > 0 && used.len() == count, count > 0 && used.len() > count),
+        };
+        if is_disputed {
+            return Held { is_disputed, ..Held::default() };
         }
+        Held { uuids: named.unwrap_or(used), is_all, is_complete, is_disputed }
     }
 
     pub(super) fn holds_all(&self, job: &Work) -> bool {
@@ -160,7 +171,7 @@ impl<'a> JobGpus<'a> {
             .filter_map(|gpu| gpu.uuid.as_ref())
             .collect();
         let is_marked = job.has_unhealthy_gpu
-            && !held.is_complete
+            && !(held.is_complete || held.is_disputed)
             && (1..=stopped.len() as u64).contains(&self.seen.gpu_clients.withheld);
         is_marked || self.stopped.iter().any(depends_on)
     }
@@ -179,7 +190,9 @@ impl<'a> JobGpus<'a> {
     pub(super) fn has_unlisted_process(&self, scope: &RepairScope) -> bool {
         let has_uses = self.report.as_ref().is_some_and(|report| report.has_uses);
         let has_job = || self.seen.work.iter().any(|job| self.is_inside(job, scope));
-        let is_listed = |one: &GpuUse| self.seen.work.iter().any(|job| job.cgroup == one.job);
+        let is_listed = |one: &GpuUse| {
+            self.seen.work.iter().flat_map(Work::cgroups).any(|name| *name == one.job)
+        };
         self.has_process(scope, is_listed) && (has_uses || !has_job())
     }
 

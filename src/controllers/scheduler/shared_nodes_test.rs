@@ -208,6 +208,38 @@ async fn agent_knows_the_gpu_of_a_job_that_its_scheduler_does_not() {
 }
 
 #[rstest]
+#[case::other_gpu(job("job", &[0]), &[1])]
+#[case::further_gpu(job("job", &[1]), &[0, 1])]
+#[case::more_gpus_than_allocated(unmapped("job"), &[0, 1])]
+#[case::no_gpu_allocated(job("job", &[]), &[0])]
+#[case::no_process_yet(unmapped("job"), &[])]
+#[case::earlier_run(Work { started_ms: u64::MAX, ..unmapped("job") }, &[0])]
+#[tokio::test(flavor = "current_thread")]
+async fn job_with_disputed_or_unseen_gpus_is_not_dead_and_delays_the_reset_of_one_gpu(
+    #[case] job: Work,
+    #[case] seen_on: &[u32],
+) {
+    let single = |pool: &mut PoolSpec| {
+        pool.workload = Some(Workload { resets_single_gpus: true, ..Workload::default() });
+    };
+    let labels = [SINGLE_RESET_LABEL, GPU_PROCESSES_LABEL, GPU_ORDER_LABEL];
+    let mut cluster = Cluster::new(vec![job], &labels, single).await;
+    cluster.report_uses(&seen_on.iter().map(|gpu| ("job", *gpu, true)).collect::<Vec<_>>());
+    cluster.fleet.event(NODE, fault(119, "reset-gpu", "")).await;
+    assert_eq!(cluster.evictions_within(600).await, NO_CALLS);
+    assert_eq!(cluster.fleet.progress(NODE), "fault drain running");
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn slurm_job_is_recognized_by_its_sluid() {
+    let dead = Work { sluid: "sEKNKTV3WPV500".to_owned(), ..unmapped("dead") };
+    let mut cluster = Cluster::new(vec![dead], &[GPU_PROCESSES_LABEL], |_| ()).await;
+    cluster.report_uses(&[("sEKNKTV3WPV500", 0, false)]);
+    cluster.fleet.event(NODE, fault(79, "reboot", "")).await;
+    assert_eq!(cluster.evictions_within(120).await, ["evict dead"]);
+}
+
+#[rstest]
 #[case::alone(false, "fault reboot running")]
 #[case::beside_a_process_of_no_job(true, "fault drain running")]
 #[tokio::test(flavor = "current_thread")]

@@ -5,10 +5,10 @@ use serde_json::{Value, json};
 
 use super::{
     host_list::count_tasks,
-    resources::{GPU, constraint, count, generic, gpu_indexes},
+    resources::{GPU, constraint, count, generic},
 };
 use crate::{
-    Gang, GpuName, GpuSet, Rank, Resources, Signal, WaitingWork, Work,
+    Gang, GpuSet, Rank, Resources, Signal, WaitingWork, Work,
     waiting::{CPU, MEMORY, raise},
 };
 
@@ -149,6 +149,8 @@ pub(super) struct Job {
     #[serde(default)]
     time_limit: Number,
     #[serde(default)]
+    start_time: Number,
+    #[serde(default)]
     pub(super) end_time: Number,
     #[serde(default)]
     comment: String,
@@ -157,6 +159,9 @@ pub(super) struct Job {
     /// The generic resources that the job holds on each of its nodes, such as `gpu:h100:2(IDX:0-1)`.
     #[serde(default)]
     gres_detail: Vec<String>,
+    /// Has the field `sluid` from API v0.0.44 on.
+    #[serde(default)]
+    step_id: Value,
 }
 
 /// An optional number, which Slurm encodes either plainly or with `set` and `infinite` flags.
@@ -260,9 +265,10 @@ impl Job {
         self.job_state.iter().any(|one| one == state)
     }
 
-    /// Returns the job's GPUs on the node at `position`. The host list of a completing job has only
-    /// some of its nodes, so positions then mean nothing.
-    fn gpu_set(&self, position: usize) -> GpuSet {
+    /// Returns an empty set for a job without a GPU. Slurm does not say which GPUs another job has: `IDX`
+    /// is a position in a list of slurmd, whose order follows `slurm.conf` and `gres.conf`. Source:
+    /// `gres_p_node_config_load` in `gres_gpu.c`.
+    fn gpu_set(&self) -> GpuSet {
         let requests = [
             &self.tres_alloc_str,
             &self.tres_req_str,
@@ -277,11 +283,7 @@ impl Job {
         if !self.tres_alloc_str.is_empty() && !texts.any(may_be_gpu) {
             return GpuSet::These(Vec::new());
         }
-        let detail = self.gres_detail.get(position).filter(|_| !self.is("COMPLETING"));
-        let indexes = detail.and_then(|text| gpu_indexes(text));
-        indexes.map_or(GpuSet::Unknown, |all| {
-            GpuSet::These(all.into_iter().map(GpuName::Number).collect())
-        })
+        GpuSet::Unknown
     }
 
     /// Returns the job as work on the node at `position` in its host list.
@@ -297,8 +299,10 @@ impl Job {
             handle: self.handle(),
             attempt: self.restart_cnt.count().to_string(),
             gpus: held.and_then(|gpus| u32::try_from(gpus).ok()).unwrap_or(0),
-            gpu_set: self.gpu_set(position),
+            gpu_set: self.gpu_set(),
             cgroup: self.job_id.to_string(),
+            sluid: self.step_id["sluid"].as_str().unwrap_or_default().to_owned(),
+            started_ms: self.start_time.0.unwrap_or(0).saturating_mul(1_000),
             stuck_at_ms: self.is("COMPLETING").then(|| {
                 self.end_time.0.unwrap_or(0).saturating_mul(1_000).saturating_add(KILL_WAIT_MS)
             }),

@@ -3,7 +3,7 @@ use std::collections::HashMap;
 use serde_json::{Value, json};
 
 use super::{job::*, limits::Limits};
-use crate::{PoolWork, Quota, Snapshot, WaitingWork, demands, fit_test::pool};
+use crate::{GpuSet, PoolWork, Quota, Snapshot, WaitingWork, demands, fit_test::pool};
 
 pub(super) fn job(fields: Value) -> Job {
     let mut job = json!({
@@ -199,4 +199,15 @@ fn heterogeneous_job_gets_machines_for_all_of_its_components_or_for_none() {
             assert_eq!((demand.nodes, together), (nodes, nodes), "{snapshot:?}");
         }
     }
+}
+
+#[test]
+fn gres_index_does_not_name_a_gpu() {
+    let job = json!({
+        "job_id": 7, "job_state": ["RUNNING"], "tres_alloc_str": "cpu=1", "start_time": 5,
+        "gres_detail": ["gpu:h100:2(IDX:0-1)"], "step_id": { "sluid": "sEKNKTV3WPV500" },
+    });
+    let work = serde_json::from_value::<Job>(job).unwrap().work(0);
+    assert_eq!(work.cgroups().collect::<Vec<_>>(), ["7", "sEKNKTV3WPV500"]);
+    assert_eq!((work.gpus, work.gpu_set, work.started_ms), (2, GpuSet::Unknown, 5_000));
 }

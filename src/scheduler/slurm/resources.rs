@@ -35,20 +35,6 @@ pub(super) fn generic(text: &str) -> Resources {
     found
 }
 
-/// Parses the GPU indexes in a job's resources on one node, such as `gpu:h100:3(IDX:0-1,4),nic:1`.
-/// Returns `None` unless each GPU has one.
-pub(super) fn gpu_indexes(text: &str) -> Option<Vec<u32>> {
-    let mut indexes = Vec::new();
-    for (entry, ranges) in text.split(')').filter_map(|part| part.split_once("(IDX:")) {
-        let is_gpu = generic(entry.rsplit(',').next()?).contains_key(GPU);
-        for range in ranges.split(',').filter(|_| is_gpu) {
-            let (first, last) = range.split_once('-').unwrap_or((range, range));
-            indexes.extend((first.parse::<u8>().ok()?..=last.parse().ok()?).map(u32::from));
-        }
-    }
-    (generic(text).get(GPU) == Some(&(indexes.len() as u64))).then_some(indexes)
-}
-
 /// Parses a count, whose suffix is a power of 1,024.
 pub(super) fn count(text: &str) -> Option<u64> {
     let digits = text.trim_end_matches(|one: char| one.is_ascii_alphabetic());
@@ -112,21 +98,6 @@ mod tests {
         ] {
             let expected = expected.iter().map(|(name, amount)| ((*name).to_owned(), *amount));
             assert_eq!(generic(text), expected.collect(), "{text}");
-        }
-    }
-
-    #[test]
-    fn gpu_indexes_are_known_only_if_each_gpu_has_one() {
-        for (text, expected) in [
-            ("gpu:h100:3(IDX:0-1,4)", Some(vec![0, 1, 4])),
-            ("nic:1(IDX:2),mps:4,gpu:a:1(IDX:7),gpu:b:1(IDX:0)", Some(vec![7, 0])),
-            ("gpu:2(IDX:N/A)", None),
-            ("gpu(CNT:2)", None),
-            ("gpu:2(IDX:0-4000000000)", None),
-            ("shard:2(2/8,0/8)", None),
-            ("", None),
-        ] {
-            assert_eq!(gpu_indexes(text), expected, "{text}");
         }
     }
 
