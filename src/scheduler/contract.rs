@@ -305,8 +305,6 @@ pub struct KeptNodes {
     pub job: Work,
     /// The names of the spares, which Navarch has cordoned, and of the job's other nodes.
     pub nodes: Vec<String>,
-    /// How long the nodes are kept at most.
-    pub limit: Duration,
 }
 
 /// Why one job is ended.

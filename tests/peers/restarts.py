@@ -8,8 +8,6 @@ With --measure, no leader is killed, and only the time from XID 79 until the job
 from __future__ import annotations
 
 import argparse
-import os
-import signal
 import statistics
 import subprocess
 import sys
@@ -18,7 +16,6 @@ from collections.abc import Callable
 from typing import Any
 
 from jobs import JOBS, WATCH, Followed, Kubelets
-from programs import wait_for
 from scheduler_fleet import Machines, Scheduler, Testbed, testbed
 from scheduler_kubernetes import GPU, LABELS, NODES, PODS, Kubernetes
 from scheduler_slurm import ISOLATED, Slurm
@@ -28,6 +25,8 @@ DRA = "/apis/resource.k8s.io/v1"
 DRIVER = "gpu.nvidia.com"
 # The index of the GPU for which `Machines` logs an XID.
 FAILING = 3
+# Fails slowly on a node that has a file with its name.
+EPILOG = '#!/bin/sh\n[ ! -e "/s/broken-$SLURMD_NODENAME" ] || { sleep 8; exit 1; }\n'
 
 
 class Site(Followed):
@@ -58,6 +57,9 @@ class Training:
 
     def __init__(self, bed: Testbed, **workload: Any) -> None:
         self.slurm = Slurm(bed.programs)
+        self.slurm.settings += "\nEpilog=/s/epilog"
+        (self.slurm.folder / "epilog").write_text(EPILOG)
+        (self.slurm.folder / "epilog").chmod(0o755)
         self.site = Site(bed, self.slurm, 3, 1, **workload)
         (self.spare,) = self.site.spares()
         self.job = self.submit("--nodes=3", "--gpus-per-node=8", "--requeue", "--nice=500")
@@ -103,24 +105,22 @@ def slurm_job_runs_on_the_spare(bed: Testbed, is_measured: bool) -> float:
     return took
 
 
-def kept_nodes_return_by_themselves(bed: Testbed) -> None:
-    training = Training(bed, fatal_deadline="8m")
+def kept_nodes_lose_no_verdict(bed: Testbed) -> None:
+    training = Training(bed)
     site, slurm = training.site, training.slurm
+    unclean, checked = sorted(training.nodes() - {training.failed})
+    (slurm.folder / f"broken-gpu-{unclean}").touch()
     training.fail()
-    taken, *others = sorted(training.kept())
-    timer = lambda machine: "ResumeAfterTime=None" not in slurm.command("scontrol", "show", "node", f"gpu-{machine}")
-    assert all(map(timer, [taken, *others]))
-    slurm.drain(taken, "new cables")
-    site.wait("the end of the timer under an administrator's drain", lambda: not timer(taken))
-    for replica in site.group.processes.values():
-        os.kill(replica.pid, signal.SIGSTOP)
-    # The same drain with a shorter timer stands in for the ten minutes.
-    names = ",".join(f"gpu-{machine}" for machine in others)
-    slurm.command("scontrol", "update", f"NodeName={names}", "State=DRAIN", f"Reason=navarch: kept for job {training.job}", "ResumeAfter=1")
-    wait_for("Slurm's own resume", lambda: not training.kept())
-    assert "JobState=RUNNING" in training.show() and "Restarts=0" in training.show(), training.show()
-    assert slurm.drains()[taken] == "new cables"
-    bed.log("ok: Slurm resumed the kept nodes without Navarch, and the job kept running")
+    # NHC drains a node that fails a check with the reason that the node has.
+    slurm.drain(checked, slurm.drains()[checked])
+    site.wait("the epilog", lambda: "Restarts=1" in training.show())
+    slurm.drain(training.spare, "new cables")
+    site.wait("the requeue", lambda: "JobState=PENDING" in training.show())
+    site.wait("the end of the keeping", lambda: not training.kept())
+    site.watch(WATCH)
+    drains = slurm.drains()
+    assert drains[training.spare] == "new cables" and all("health check" in drains[one] for one in (unclean, checked)), drains
+    bed.log("ok: a failed epilog, a failed check and an administrator's drain outlast the keeping of their nodes")
 
 
 def publish_gpus(kubernetes: Kubernetes, machine: str) -> None:
@@ -207,7 +207,7 @@ def pods_with_unknown_gpus_are_not_taken_for_dead(bed: Testbed) -> None:
 
 MEASURED: dict[str, Callable[[Testbed, bool], float]] = {"slurm": slurm_job_runs_on_the_spare, "kubernetes": job_with_a_claim_runs_on_the_spare}
 OTHERS: dict[str, list[Callable[[Testbed], None]]] = {
-    "slurm": [kept_nodes_return_by_themselves],
+    "slurm": [kept_nodes_lose_no_verdict],
     "kubernetes": [reset_of_one_gpu_evicts_one_pod, pods_with_unknown_gpus_are_not_taken_for_dead],
 }
 

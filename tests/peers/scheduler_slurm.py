@@ -117,7 +117,7 @@ class Slurm:
     def drains(self) -> dict[str, str]:
         listed = self.command("sinfo", "--noheader", "--Node", "--format=%N %T %E")
         nodes = re.findall(r"^gpu-(\S+) (\S+) (.*)$", listed, re.MULTILINE)
-        return {machine: reason if state.startswith("drain") else "" for machine, state, reason in nodes}
+        return {machine: reason if state.startswith(("drain", "fail")) else "" for machine, state, reason in nodes}
 
     def drain(self, machine: str, reason: str) -> None:
         self.command("scontrol", "update", f"NodeName=gpu-{machine}", "State=DRAIN", f"Reason={reason}")

@@ -3,7 +3,7 @@
 //! The spare is active in the fleet at once. Only its uncordon in the scheduler waits, so a new leader
 //! reaches the same decision from the fleet state and its first poll.
 
-use std::{collections::BTreeSet, time::Duration};
+use std::collections::BTreeSet;
 
 use navarch_fleet::{FleetState, Liveness, LogTime, Mode, Node, SchedulingState};
 use navarch_scheduler::{KeptNodes, Scheduler, SchedulerNode, Work};
@@ -29,7 +29,6 @@ pub(super) struct Candidate<'a> {
 struct Claim<'a> {
     job: &'a Work,
     node: &'a Node,
-    until: LogTime,
     /// Whether the job has certainly stopped, so that its other nodes are kept too.
     is_certain: bool,
 }
@@ -59,12 +58,7 @@ fn claim<'a>(planner: &Planner<'a>, node: &'a Node) -> Option<Claim<'a>> {
         .into_iter()
         .filter(|job| job.can_use_spare && !job.is_movable && !job.is_stuck(now.as_ms()));
     let (job, until) = (jobs.max_by_key(|job| job.gpus)?, since.plus_ms(KEEP_MS));
-    (now < until && fleet.may_repair_now(node, now)).then_some(Claim {
-        job,
-        node,
-        until,
-        is_certain,
-    })
+    (now < until && fleet.may_repair_now(node, now)).then_some(Claim { job, node, is_certain })
 }
 
 /// Returns whether `spare` can be the spare that was activated for `failed`. With shared spares, the
@@ -84,7 +78,7 @@ fn is_usable(fleet: &FleetState, node: &Node) -> bool {
 }
 
 fn plan<'a>(planner: &Planner<'a>, mut free: Vec<Candidate<'a>>) -> Vec<KeptNodes> {
-    let Planner { fleet, view, now, .. } = *planner;
+    let Planner { fleet, view, .. } = *planner;
     let listed = || {
         let all = view.indexes.keys().filter_map(|id| fleet.node(id).zip(view.node(id)));
         all.filter(|(node, _)| is_usable(fleet, node)).map(|(node, seen)| Candidate { node, seen })
@@ -101,7 +95,7 @@ fn plan<'a>(planner: &Planner<'a>, mut free: Vec<Candidate<'a>>) -> Vec<KeptNode
             && !view.opened.contains(one.node.id.as_str())
     });
     let mut wanted = Vec::new();
-    for Claim { job, node, until, is_certain } in claims {
+    for Claim { job, node, is_certain } in claims {
         let fitting = free.iter().enumerate().filter(|(_, one)| {
             covers(fleet, one.node, node)
                 && one.seen.kept_for.as_ref().is_none_or(|kept| *kept == job.cgroup)
@@ -116,8 +110,7 @@ fn plan<'a>(planner: &Planner<'a>, mut free: Vec<Candidate<'a>>) -> Vec<KeptNode
                 && one.seen.work.iter().any(|other| other.cgroup == job.cgroup)
         });
         let nodes = others.chain([free.remove(at)]).map(|one| one.seen.name.clone()).collect();
-        let limit = Duration::from_millis(until.as_ms() - now.as_ms());
-        wanted.push(KeptNodes { job: job.clone(), nodes, limit });
+        wanted.push(KeptNodes { job: job.clone(), nodes });
     }
     wanted
 }

@@ -1,24 +1,22 @@
 //! Gets a job running again that has lost a node.
 //!
 //! slurmrestd cannot create a reservation before Slurm 25.05, so the spare and the job's other nodes
-//! are drained instead, with a reason that names the job and a time at which Slurm resumes them by
-//! itself. Once the job has been requeued, it is made eligible and put first in its queue, and the
-//! nodes are resumed in one request. A new leader finds all of this in Slurm.
+//! get the state `FAIL` instead, with a reason that names the job. Once the job has been requeued, it
+//! is made eligible and put first in its queue, and the nodes are resumed in one request. A new leader
+//! finds all of this in Slurm.
+//!
+//! `FAIL` keeps new jobs away as `DRAIN` does, but hides no verdict. A failed prolog or epilog changes
+//! nothing on a drained node (`_drain_node` in `node_mgr.c` of slurmctld), and neither does a failed
+//! check (`node-mark-offline` in mej/nhc). On a kept node, both set `DRAIN`, and Navarch leaves it so.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    time::Duration,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
-use reqwest::Method;
 use serde_json::json;
 
 use super::{
     Slurm,
-    api::NO_SUCH_NODE,
     job::{Job, Placement},
     node::{KEPT, Node, RELEASED, WAS_DOWN},
-    own_reason,
 };
 use crate::{KeptNodes, SchedulerError, Work};
 
@@ -27,6 +25,8 @@ use crate::{KeptNodes, SchedulerError, Work};
 const SETTLE_MS: u64 = 1_500;
 /// How long a job's requeue is expected, and how long it stays first in its queue.
 const LIMIT_MS: u64 = 300_000;
+/// How long nodes are kept for a job that does not finish completing.
+const COMPLETING_MS: u64 = 600_000;
 /// How far a job is put ahead of the others, whose priority grows with their age.
 const MARGIN: i64 = 1_000;
 /// The lowest `nice` value. Source: sbatch(1).
@@ -51,10 +51,10 @@ enum Phase {
 pub(super) struct Keeper {
     /// When Navarch requested the requeue of each dead job that has not been made eligible yet.
     requeued: BTreeMap<u64, u64>,
-    /// The job for which each node is kept, and when Slurm resumes the node, once a snapshot has shown it.
-    nodes: BTreeMap<String, (u64, Option<u64>)>,
-    /// The nodes that were kept, and now have a drain or request that Navarch's timer must not end.
-    taken: BTreeSet<String>,
+    /// The job for which each node is kept, and since when, in milliseconds.
+    nodes: BTreeMap<String, (u64, u64)>,
+    /// The nodes that were kept, and now have a drain or request that their reason does not show.
+    taken: Vec<String>,
     /// The phase of each of those jobs, unless it has ended or is held.
     phases: BTreeMap<u64, Phase>,
     /// The jobs whose own `nice` value is due to be restored.
@@ -93,23 +93,17 @@ impl Keeper {
 
     pub(super) fn observe(&mut self, nodes: &[Node], jobs: &[Job], now_ms: u64) {
         self.requeued.retain(|_, at_ms| now_ms.abs_diff(*at_ms) < LIMIT_MS);
-        let (before, was_taken) =
-            (std::mem::take(&mut self.nodes), std::mem::take(&mut self.taken));
-        for node in nodes.iter().filter(|node| node.resumes_at().is_some()) {
-            let has_timer = was_taken.contains(&node.name)
-                || before
-                    .get(&node.name)
-                    .is_some_and(|(_, at)| at.is_none() || *at == node.resumes_at());
-            match node.kept_for() {
-                Some(job) if !node.has_request() => {
-                    _ = self.nodes.insert(node.name.clone(), (job, node.resumes_at()))
-                }
-                None if !has_timer => {}
-                _ => _ = self.taken.insert(node.name.clone()),
-            }
-        }
+        let kept = |node: &Node| {
+            let since_ms = node.reason_changed_at.0.unwrap_or(0).saturating_mul(1_000);
+            Some((node.name.clone(), (node.kept_for()?, since_ms)))
+        };
+        self.nodes = nodes.iter().filter_map(kept).collect();
+        let taken = nodes.iter().filter(|node| node.needs_reason);
+        self.taken = taken.map(|node| node.name.clone()).collect();
         let watched: BTreeSet<u64> =
             self.nodes.values().map(|(job, _)| *job).chain(self.requeued.keys().copied()).collect();
+        let overdue = self.nodes.values().filter(|(_, at)| now_ms.abs_diff(*at) >= COMPLETING_MS);
+        let overdue: BTreeSet<u64> = overdue.map(|(job, _)| *job).collect();
         let earlier = std::mem::take(&mut self.phases);
         self.restorable.clear();
         for job in jobs.iter().filter(|job| !matches!(job.placement(), Placement::Ended)) {
@@ -122,6 +116,7 @@ impl Keeper {
             };
             let phase = match job.placement() {
                 _ if !watched.contains(&job.job_id) => continue,
+                _ if job.is("COMPLETING") && overdue.contains(&job.job_id) => continue,
                 _ if job.is("COMPLETING") => Phase::Completing,
                 Placement::On(_) => Phase::Running,
                 _ if priority(job) == 0 || !job.is("PENDING") => continue,
@@ -133,22 +128,7 @@ impl Keeper {
 }
 
 impl Slurm {
-    /// Drains the nodes in a host list for `limit`, or until they are resumed. Without a value, Slurm
-    /// would keep the timer of an earlier drain. Source: `update_node` in `node_mgr.c` of slurmctld.
-    pub(super) async fn drain_for(
-        &self,
-        nodes: &str,
-        reason: &str,
-        limit: Option<Duration>,
-    ) -> Result<(), SchedulerError> {
-        let seconds = limit.map_or(0, |limit| limit.as_secs().max(1));
-        let after =
-            json!({ "set": limit.is_some(), "infinite": limit.is_none(), "number": seconds });
-        let body = json!({ "state": ["DRAIN"], "reason": reason, "resume_after": after });
-        self.api.change(Method::POST, nodes, Some(&body), &[NO_SUCH_NODE]).await.map(drop)
-    }
-
-    /// Reads the nodes again, because an administrator may have drained one since the snapshot, and
+    /// Reads the nodes again, because a check or an administrator may have drained one since the snapshot, and
     /// returns those that `select` accepts as a host list.
     async fn current(
         &self,
@@ -160,10 +140,10 @@ impl Slurm {
         Ok((!names.is_empty()).then(|| names.join(",")))
     }
 
-    /// Drains those of a job's nodes that are not `kept` yet.
+    /// Keeps those of a job's nodes that are not `kept` yet.
     async fn begin_keeping(
         &self,
-        KeptNodes { job, nodes, limit }: &KeptNodes,
+        KeptNodes { job, nodes }: &KeptNodes,
         kept: &[String],
     ) -> Result<(), SchedulerError> {
         let is_new = |name: &String| nodes.contains(name) && !kept.contains(name);
@@ -173,11 +153,7 @@ impl Slurm {
             let select =
                 |node: &Node| is_new(&node.name) && is_free(node) && node.is_down() == is_down;
             let Some(list) = self.current(select).await? else { continue };
-            self.drain_for(&list, &format!("{KEPT}{}{suffix}", job.cgroup), Some(*limit)).await?;
-            // An administrator can replace the reason before the next snapshot.
-            let number = job.cgroup.parse().unwrap_or_default();
-            let names = list.split(',').map(|name| (name.to_owned(), (number, None)));
-            self.keeper.lock().nodes.extend(names);
+            self.change(&list, "FAIL", &format!("{KEPT}{}{suffix}", job.cgroup)).await?;
         }
         Ok(())
     }
@@ -203,7 +179,9 @@ impl Slurm {
             (jobs, keeper.taken.clone(), keeper.restorable.clone())
         };
         for name in taken {
-            self.cancel_timer(&name).await?;
+            if let Some(node) = self.node(&name).await?.filter(|node| node.needs_reason) {
+                self.drain(&node, &node.reason).await?;
+            }
         }
         for (job, has_nodes, phase) in jobs {
             let is_wanted = wanted.iter().any(|one| one.job.cgroup == job.to_string());
@@ -275,18 +253,6 @@ impl Slurm {
             None => Ok(()),
         }
     }
-
-    /// Keeps Slurm from resuming a node that an administrator has drained or wants rebooted.
-    async fn cancel_timer(&self, name: &str) -> Result<(), SchedulerError> {
-        let Some(node) = self.node(name).await?.filter(|node| node.resumes_at().is_some()) else {
-            return Ok(());
-        };
-        let reason = match node.kept_for() {
-            Some(_) => own_reason("waiting for a requested reboot or shutdown"),
-            None => node.reason,
-        };
-        self.drain_for(name, &reason, None).await
-    }
 }
 
 #[cfg(test)]
@@ -295,19 +261,22 @@ mod tests {
 
     use super::*;
 
-    fn observe(keeper: &mut Keeper, node: Value, jobs: Value, now_ms: u64) {
+    fn observe(keeper: &mut Keeper, node: Value, jobs: Value, now_ms: u64) -> Node {
         let jobs: Vec<Job> = serde_json::from_value(jobs).unwrap();
-        keeper.observe(&[serde_json::from_value(node).unwrap()], &jobs, now_ms);
+        let mut node: Node = serde_json::from_value(node).unwrap();
+        node.forget_keeping();
+        keeper.observe(std::slice::from_ref(&node), &jobs, now_ms);
+        node
     }
 
-    fn drained(reason: &str, resume_after: u64) -> Value {
-        json!({ "name": "n1", "state": ["IDLE", "DRAIN"], "reason": reason, "resume_after": resume_after })
+    fn kept(state: &[&str]) -> Value {
+        json!({ "name": "n1", "state": state, "reason": "navarch: kept for job 7", "reason_changed_at": 1 })
     }
 
     #[test]
     fn pending_job_is_compared_only_with_the_jobs_of_its_partitions() {
         let job = |id, priority, partition| json!({ "job_id": id, "job_state": ["PENDING"], "priority": priority, "partition": partition });
-        let (mut keeper, node) = (Keeper::default(), drained("navarch: kept for job 7", 90));
+        let (mut keeper, node) = (Keeper::default(), kept(&["IDLE", "FAIL"]));
         observe(&mut keeper, node.clone(), json!([job(7, 50, "a"), job(8, 900, "b")]), 1);
         assert_eq!(keeper.phases[&7], Phase::Pending { since_ms: 1, lag: None });
         observe(&mut keeper, node.clone(), json!([job(7, 50, "a"), job(8, 80, "b,a")]), 2);
@@ -317,12 +286,35 @@ mod tests {
     }
 
     #[test]
-    fn only_navarchs_own_timer_is_canceled_under_an_administrators_drain() {
-        for (resume_after, is_taken) in [(90, true), (500, false)] {
+    fn node_that_an_epilog_or_a_health_check_drains_is_no_longer_kept() {
+        for (state, is_kept) in [
+            (&["IDLE", "COMPLETING", "FAIL"][..], true),
+            (&["IDLE", "FAIL", "DRAIN"], false),
+            (&["ALLOCATED", "DRAIN"], false),
+        ] {
             let mut keeper = Keeper::default();
-            observe(&mut keeper, drained("navarch: kept for job 7", 90), json!([]), 1);
-            observe(&mut keeper, drained("new cables", resume_after), json!([]), 2);
-            assert_eq!(keeper.taken.contains("n1"), is_taken);
+            let node = observe(&mut keeper, kept(state), json!([]), 1).describe(&[]);
+            assert_eq!((keeper.nodes.len(), keeper.taken.is_empty()), (is_kept.into(), is_kept));
+            assert_eq!(node.liftable.is_some_and(|one| one.is_from_check), !is_kept, "{state:?}");
+            assert_eq!(node.cordoned_by_us, None);
+        }
+    }
+
+    #[test]
+    fn kept_node_with_a_requested_reboot_gets_an_ordinary_drain() {
+        let (mut keeper, node) = (Keeper::default(), kept(&["IDLE", "FAIL", "REBOOT_REQUESTED"]));
+        assert!(observe(&mut keeper, node, json!([]), 1).describe(&[]).cordoned_by_us.is_some());
+        assert_eq!(keeper.taken, ["n1"]);
+    }
+
+    #[test]
+    fn job_that_does_not_finish_completing_loses_its_nodes() {
+        let jobs = json!([{ "job_id": 7, "job_state": ["PENDING", "COMPLETING"], "nodes": "n1" }]);
+        for (now_ms, phase) in [(COMPLETING_MS, Some(Phase::Completing)), (2 * COMPLETING_MS, None)]
+        {
+            let mut keeper = Keeper::default();
+            observe(&mut keeper, kept(&["IDLE", "FAIL"]), jobs.clone(), now_ms);
+            assert_eq!(keeper.phases.get(&7).copied(), phase);
         }
     }
 

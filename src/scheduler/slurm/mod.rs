@@ -150,6 +150,17 @@ impl Slurm {
         self.api.change(Method::POST, node, Some(&body), &done).await.map(drop)
     }
 
+    /// Drains a node, and cancels the timer of an earlier drain, which Slurm would keep. Source:
+    /// `update_node` in `node_mgr.c` of slurmctld.
+    async fn drain(&self, node: &Node, reason: &str) -> Result<(), SchedulerError> {
+        let mut body = json!({ "state": ["DRAIN"], "reason": reason });
+        if node.resumes_at().is_some() {
+            body["resume_after"] = json!({ "set": false, "infinite": true, "number": 0 });
+        }
+        let done = [NO_SUCH_NODE, NOT_DRAINED];
+        self.api.change(Method::POST, &node.name, Some(&body), &done).await.map(drop)
+    }
+
     /// Adds each job to its nodes or to the pending work, and records which jobs wait for machines.
     fn add_jobs(
         &self,
@@ -268,10 +279,7 @@ impl Scheduler for Slurm {
             {
                 Ok(())
             }
-            Some(current) if current.resumes_at().is_some() => {
-                self.drain_for(node, &reason, None).await
-            }
-            Some(_) => self.change(node, "DRAIN", &reason).await,
+            Some(current) => self.drain(&current, &reason).await,
             None => Ok(()),
         }
     }

@@ -28,6 +28,10 @@ pub(super) const KEPT: &str = "navarch: kept for job ";
 /// as a spare, because only a resume ends that state.
 pub(super) const WAS_DOWN: &str = " (spare)";
 
+/// The reason for a node that was drained while it was kept. Slurm and NHC leave the earlier reason in
+/// place, so the cause is known only from their logs.
+const DRAINED_WHILE_KEPT: &str = "drained by Slurm or a health check; see their logs";
+
 /// The reasons that Slurm's daemons set by themselves, without the details that some have in
 /// parentheses. Source: `node_mgr.c`, `ping_nodes.c`, `agent.c`, `job_mgr.c`, `proc_req.c` and
 /// `power_save.c` of slurmctld, and the callers of `stepd_drain_node`, in Slurm 26.11.
@@ -53,7 +57,8 @@ const AUTOMATIC_REASONS: [&str; 16] = [
 /// The automatic reasons for a machine that was away, from the same source.
 const OUTAGE_REASONS: [&str; 2] = ["Not responding", "Node unexpectedly rebooted"];
 /// The automatic reasons for a failure of the site's scripts, from the same source.
-const SCRIPT_REASONS: [&str; 3] = ["Prolog error", "Epilog error", "Prolog/Epilog failure"];
+const SCRIPT_REASONS: [&str; 4] =
+    ["Prolog error", "Epilog error", "Prolog/Epilog failure", DRAINED_WHILE_KEPT];
 /// The states of a reboot or shutdown that was requested in Slurm, which may keep an older reason.
 const REQUESTED_STATES: [&str; 4] =
     ["REBOOT_REQUESTED", "REBOOT_ISSUED", "POWER_DOWN", "POWERING_DOWN"];
@@ -110,8 +115,11 @@ pub(super) struct Node {
     state: Vec<String>,
     #[serde(default)]
     pub(super) reason: String,
+    /// Whether Slurm still has the reason of a kept node, and should get `reason` instead.
+    #[serde(skip)]
+    pub(super) needs_reason: bool,
     #[serde(default)]
-    reason_changed_at: Number,
+    pub(super) reason_changed_at: Number,
     /// When Slurm ends the node's drain by itself.
     #[serde(default)]
     resume_after: Number,
@@ -156,19 +164,30 @@ impl Node {
         self.resume_after.0.filter(|at| *at > 0 && self.is_held())
     }
 
-    /// Returns the number of the job for which the node is kept, if it is.
+    /// Returns the number of the job for which the node is kept, if it is. A drain ends that, unless
+    /// it has a timer, which shows that an older leader has kept the node with it.
     pub(super) fn kept_for(&self) -> Option<u64> {
-        let number = self.resumes_at().and(self.reason.strip_prefix(KEPT))?;
+        let is_kept = (self.is(&["FAIL"]) && !self.is(&["DRAIN"])) || self.resumes_at().is_some();
+        let number = self.reason.strip_prefix(KEPT).filter(|_| is_kept && !self.has_request())?;
         number.strip_suffix(WAS_DOWN).or((!self.is_down()).then_some(number))?.parse().ok()
     }
 
-    /// Disregards the reason of a node that is no longer kept. Slurm leaves it in place, and would make
-    /// its own next drain look like Navarch's.
+    /// Replaces the reason of a node that is no longer kept. Slurm leaves it in place, which makes the
+    /// next drain look like Navarch's.
     pub(super) fn forget_keeping(&mut self) {
-        if self.reason.starts_with(KEPT) && self.kept_for().is_none() {
-            let end = self.reason.find(" : ").unwrap_or(self.reason.len());
-            self.reason.replace_range(..end, RELEASED);
+        if !self.reason.starts_with(KEPT) || self.kept_for().is_some() {
+            return;
         }
+        let reason = if self.is_held() && self.has_request() {
+            format!("{OWN_REASON}waiting for a requested reboot or shutdown")
+        } else if self.is(&["DRAIN"]) && self.resumes_at().is_none() {
+            DRAINED_WHILE_KEPT.to_owned()
+        } else {
+            RELEASED.to_owned()
+        };
+        self.needs_reason = reason != RELEASED;
+        let end = self.reason.find(" : ").unwrap_or(self.reason.len());
+        self.reason.replace_range(..end, &reason);
     }
 
     /// Returns whether a reboot or shutdown has been requested in Slurm. A resume would cancel it.
