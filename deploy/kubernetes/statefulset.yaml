@@ -37,7 +37,21 @@ spec:
         fsGroup: 65532
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
+      # A replica with a local volume can return only to its own node, which Navarch may have cordoned.
+      tolerations:
+        - {key: status-taint.cluster-autoscaler.kubernetes.io/navarch, operator: Exists}
+        - {key: navarch.dev/cordoned, operator: Exists}
       affinity:
+        # Navarch reboots and replaces GPU nodes, so other nodes are preferred.
+        nodeAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              preference:
+                matchExpressions:
+                  - {key: nvidia.com/gpu.present, operator: NotIn, values: ["true"]}
+                  - {key: cloud.google.com/gke-accelerator, operator: DoesNotExist}
+                  - {key: karpenter.k8s.aws/instance-gpu-manufacturer, operator: DoesNotExist}
+                  - {key: kubernetes.azure.com/accelerator, operator: DoesNotExist}
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname

@@ -418,6 +418,8 @@ pub struct SchedulerNode {
     /// The resource requests of Pods that are not per-node daemons and do not keep the node busy,
     /// such as `CoreDNS`.
     pub used_by_services: Resources,
+    /// The name and the [ID](Work::id) of each Pod whose name outlasts it, as a replica's does.
+    pub named_pods: Vec<(String, String)>,
     /// The work that is running or terminating on the node, excluding per-node daemons.
     pub work: Vec<Work>,
 }

@@ -12,6 +12,7 @@
 //! | `level_controller` | raises the feature level once every replica supports it |
 //! | `local` | [`LocalGroup`]: in-process consensus without Raft |
 //! | `machine` | implements `cluster`'s state machine trait and publishes a view after each batch |
+//! | `replicas` | the members of the replica group |
 //! | `snapshot_file` | reads and converts snapshot files for restores |
 //! | `throttled_views` | [`ThrottledViews`]: a rate-limited stream of views |
 //! | `session_clock` | the replicated clock within a leader session |
@@ -42,6 +43,8 @@ mod machine;
 pub mod refused_agents;
 #[doc(hidden)]
 pub mod refused_connections;
+#[doc(hidden)]
+pub mod replicas;
 #[doc(hidden)]
 pub mod session_clock;
 mod silence;

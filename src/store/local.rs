@@ -7,7 +7,8 @@ use std::{
 use async_trait::async_trait;
 use bytes::Bytes;
 use navarch_cluster::{
-    Applied, Leadership, MembershipError, ProposeError, ReadError, ReplicaId, StateMachine,
+    Applied, GroupStatus, Leadership, MembershipError, ProposeError, ReadError, ReplicaId,
+    StateMachine,
 };
 use navarch_host::{Clock, Instant, Mutex};
 use tokio::sync::watch;
@@ -52,6 +53,8 @@ struct Core {
     delayed: Vec<Bytes>,
     /// Set when the state machine fails to apply an entry. All later proposals fail.
     failed: bool,
+    /// The status that every replica reports.
+    status: Option<GroupStatus>,
 }
 
 struct Member {
@@ -74,6 +77,7 @@ impl LocalGroup {
             faults: VecDeque::new(),
             delayed: Vec::new(),
             failed: false,
+            status: None,
         };
         Self { core: Arc::new(Mutex::new(core)), clock }
     }
@@ -81,6 +85,13 @@ impl LocalGroup {
     /// Returns a handle to replica `id`. A replica that is not in the group never becomes leader.
     pub fn replica(&self, id: ReplicaId) -> Arc<dyn Consensus> {
         Arc::new(LocalReplica { id, group: self.clone() })
+    }
+
+    /// Makes the replicas report `status`, as those of a real group do.
+    #[cfg(any(test, feature = "testing"))]
+    #[doc(hidden)]
+    pub fn report_status(&self, status: GroupStatus) {
+        self.lock().status = Some(status);
     }
 
     /// Starts a new term with the given leader, or with no leader. Partitioned replicas are not
@@ -259,6 +270,10 @@ impl Consensus for LocalReplica {
         let mut core = self.group.lock();
         core.member(self.id)
             .map_or_else(|| watch::Sender::default().subscribe(), |one| one.leadership.subscribe())
+    }
+
+    fn group_status(&self) -> Option<GroupStatus> {
+        self.group.lock().status.clone()
     }
 
     fn quorum_acknowledged_within(&self, _: Duration) -> bool {

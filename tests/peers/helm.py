@@ -28,6 +28,7 @@ Tree = dict[str, Any]
 VERSION = "4.2.0"
 CHART = str(ROOT / "deploy/helm/navarch")
 REQUIRED = {"image": {"repository": "navarch", "tag": "dev"}, "tls": {"existingSecret": "tls"}, "tokens": {"existingSecret": "tokens"}}
+OWN_TOLERATIONS = [{"key": key, "operator": "Exists"} for key in ("status-taint.cluster-autoscaler.kubernetes.io/navarch", "navarch.dev/cordoned")]
 AGENT = {"enabled": True, "existingSecret": "agent", "nodeSelector": {"gpu": "true"}, "pool": "training"}
 VOLUMES = {"extraVolumes": [{"name": "more", "emptyDir": {}}], "extraVolumeMounts": [{"name": "more", "mountPath": "/more"}]}
 NEW = {"tls": {"existingSecret": ""}, "tokens": {"existingSecret": ""}}
@@ -176,7 +177,7 @@ def released_chart(release: str, folder: Path) -> str | None:
 
 
 def check_released_values(helm: Helm, folder: Path) -> None:
-    """Values for 0.3.0 render what they did then, apart from `auto_rejoin`, one annotation and the agents' affinity."""
+    """Values for 0.3.0 render what they did then, apart from `auto_rejoin`, one annotation and the placement of Pods."""
     if (old := released_chart("0.3.0", folder)) is None:
         return
     # With --reuse-values, Helm uses the new templates and the old defaults.
@@ -188,6 +189,12 @@ def check_released_values(helm: Helm, folder: Path) -> None:
             after = helm.render(name, VALID[name], chart)
             if "DaemonSet" in after:
                 del pod(after["DaemonSet"])["affinity"]
+            replica = pod(after["StatefulSet"])
+            assert replica["tolerations"][:2] == OWN_TOLERATIONS and replica["affinity"].pop("nodeAffinity")
+            del replica["tolerations"][:2]
+            for key in ("tolerations", "affinity"):
+                if not replica[key]:
+                    del replica[key]
             assert after["ConfigMap"]["metadata"].pop("annotations") == {"navarch.dev/no-quota": "true"}
             # Other checks compare the alerts and the role with their sources.
             assert set(after) == set(before)

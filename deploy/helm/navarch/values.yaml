@@ -43,7 +43,7 @@ resources:
   limits: {memory: 4Gi}
 separateNodes: true          # false lets replicas share a node, whose failure can then stop the group
 nodeSelector: {}
-tolerations: []
+tolerations: []              # in addition to those for Navarch's own taint
 priorityClassName: ""
 resourceQuota: auto          # the quota that GKE requires for system priority classes; true with a mode, or if the release has one
 podAnnotations: {}

@@ -168,6 +168,8 @@ impl Planner<'_> {
             Some(permission) => self.outside(subject, permission.scope()),
             None => self.spared_before_deadline(subject),
         };
+        let replicas = self.view.replicas.get(node.id.as_str());
+        orders.spared.jobs.extend(replicas.into_iter().flat_map(|found| found.pods.clone()));
         orders
     }
 

@@ -13,6 +13,7 @@
 //! | `node_steps` | plans one node's cordon, uncordon or drain completion |
 //! | `job_gpus` | which GPUs each job of a node has |
 //! | `restarts` | keeps a spare for the job that has lost a node |
+//! | `own_replicas` | keeps drains from stopping Navarch's own group |
 //! | `dead_machines` | releases the Pods of a machine that is off |
 //! | `evictions` | which jobs are signaled or evicted, and when |
 //! | `job_notices` | records what happens to jobs, and notifies their owners |
@@ -56,6 +57,7 @@ pub(crate) mod node_labels;
 mod node_marks;
 mod node_steps;
 pub(crate) mod occupation;
+mod own_replicas;
 mod pass;
 pub(crate) mod problems;
 mod readiness;
@@ -84,6 +86,8 @@ mod members_test;
 mod modes_test;
 #[cfg(test)]
 mod neighbors_test;
+#[cfg(test)]
+mod own_replicas_test;
 #[cfg(test)]
 mod readiness_test;
 #[cfg(test)]

@@ -30,6 +30,7 @@ use super::{
     node_events::NodeEvents,
     node_marks,
     node_steps::{Call, Draining, NodePlan, plan},
+    own_replicas::Hosted,
     readiness::{Joined, Observed},
     removals::Removals,
     restarts::{self, Candidate},
@@ -63,6 +64,8 @@ pub(super) struct Memory {
     cordoned: BTreeSet<String>,
     /// What the scheduler was asked to evict, by node ID.
     evicted: BTreeMap<String, Evicted>,
+    /// The replicas of this group in the last poll, by the ID of their node.
+    replicas: BTreeMap<String, Hosted>,
     notices: JobNotices,
     events: NodeEvents,
     removals: Removals,
@@ -202,6 +205,8 @@ impl Pass {
         let report =
             |node: &Arc<Node>| Some((node.id.to_string(), witnesses.processes(node.number)?.0));
         view.processes = fleet.inactive_nodes().filter_map(report).collect();
+        view.note_replicas(fleet, &self.leader.store().group_members(), &self.memory.replicas);
+        self.memory.replicas.clone_from(&view.replicas);
         view.note_upgrades(fleet);
         view.note_sleep(fleet, &self.schedulers.liveness);
         view.note_odd_taints(fleet);

@@ -36,7 +36,7 @@ pub(super) fn of(
         Some(PollResult { at_ms, what: Ok(view) }) => (LogTime::from_ms(at_ms), view),
     };
     let answer = if let Some(seen) = view.node(node.id.as_str()) {
-        of_listed(fleet, node, scope, &view, seen)
+        view.with_replicas(fleet, node, scope, of_listed(fleet, node, scope, &view, seen))
     } else if view.superseded.contains(node.id.as_str()) {
         unknown("a new scheduler node has the node's name, and may be the same machine")
     } else if let Some(other) = view.unmatched_busy_node(fleet, node) {

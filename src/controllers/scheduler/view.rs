@@ -12,7 +12,7 @@ use navarch_proto::{
 };
 use navarch_scheduler::{SchedulerNode, Snapshot};
 
-use super::{evictions::Evicted, job_gpus::JobGpus};
+use super::{evictions::Evicted, job_gpus::JobGpus, own_replicas::Hosted};
 
 /// Age in milliseconds after which a scheduler poll result is stale. A result reaches this age only
 /// if several later polls have failed or hung.
@@ -76,6 +76,8 @@ pub(crate) struct SchedulerView {
     pub(super) opened: BTreeSet<String>,
     /// What Navarch has asked the scheduler to evict, by node ID.
     pub(super) evicted: BTreeMap<String, Evicted>,
+    /// The replicas of this group, by the ID of their node.
+    pub(super) replicas: BTreeMap<String, Hosted>,
     /// The nodes whose machine is asleep or waking up.
     pub(super) asleep: BTreeSet<String>,
     /// The key of an unknown taint that keeps its pool's jobs off a node, by node ID.

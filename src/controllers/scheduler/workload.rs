@@ -26,8 +26,10 @@ impl Workload for KnownWork {
             && match schedulers.of_any(fleet, node.pool.as_ref(), now.as_ms()) {
                 SchedulerAnswer::Fresh(view) => {
                     let seen = view.node(node.id.as_str());
+                    let replicas = view.replicas.get(node.id.as_str());
                     !view.may_have_work(fleet, node)
-                        && seen.is_none_or(|one| one.protection.is_none())
+                        && (seen.is_none_or(|one| one.protection.is_none())
+                            || replicas.is_some_and(|found| found.is_only_protection))
                 }
                 SchedulerAnswer::NoScheduler => {
                     let utilization =

@@ -87,6 +87,9 @@ fn add_pod(node: &mut SchedulerNode, pod: &Pod, devices: Option<&Devices<'_>>, n
     }
     gpu_clients::add_pod(node, pod, now_ms);
     owners::add_pod(node, pod);
+    if pod.owner().is_none_or(|owner| owner.kind == "StatefulSet") {
+        node.named_pods.push((pod.metadata.name.clone(), pod.id()));
+    }
     let is_held = node.cordoned_by_us.is_some() || node.cordoned_by_others.is_some();
     match (pod.work(is_held, now_ms), &mut node.shape) {
         (Some(mut work), _) => {

@@ -35,9 +35,24 @@ spec:
         fsGroup: 65532
         fsGroupChangePolicy: OnRootMismatch
         seccompProfile: {type: RuntimeDefault}
-      {{- include "navarch.podOptions" (list . .Values) | trim | nindent 6 }}
-      {{- if .Values.separateNodes }}
+      {{- include "navarch.podOptions" (list . (omit .Values "tolerations")) | trim | nindent 6 }}
+      # A replica with a local volume can return only to its own node, which Navarch may have cordoned.
+      tolerations:
+        - {key: status-taint.cluster-autoscaler.kubernetes.io/navarch, operator: Exists}
+        - {key: navarch.dev/cordoned, operator: Exists}
+        {{- with .Values.tolerations }}{{ toYaml . | nindent 8 }}{{ end }}
       affinity:
+        # Navarch reboots and replaces GPU nodes, so other nodes are preferred.
+        nodeAffinity:
+          preferredDuringSchedulingIgnoredDuringExecution:
+            - weight: 100
+              preference:
+                matchExpressions:
+                  - {key: nvidia.com/gpu.present, operator: NotIn, values: ["true"]}
+                  - {key: cloud.google.com/gke-accelerator, operator: DoesNotExist}
+                  - {key: karpenter.k8s.aws/instance-gpu-manufacturer, operator: DoesNotExist}
+                  - {key: kubernetes.azure.com/accelerator, operator: DoesNotExist}
+      {{- if .Values.separateNodes }}
         podAntiAffinity:
           requiredDuringSchedulingIgnoredDuringExecution:
             - topologyKey: kubernetes.io/hostname
