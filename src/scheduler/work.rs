@@ -46,6 +46,8 @@ pub struct Work {
     pub is_movable: bool,
     /// Whether the work or its node asks not to be disrupted.
     pub is_protected: bool,
+    /// Whether the work is a Slurm worker that starts new jobs although its node is cordoned.
+    pub takes_jobs: bool,
     /// Whether the work took the place of work that was evicted from the same node. Evicting it
     /// would only repeat that.
     pub has_returned: bool,

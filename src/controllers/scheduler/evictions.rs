@@ -165,7 +165,7 @@ impl Planner<'_> {
             orders.spares_jobs_outside = scope.to_record();
         }
         orders.spared = match &orders.overdue {
-            Some(permission) => self.outside(subject, permission.scope()),
+            Some(permission) => self.spared_at_deadline(subject, permission),
             None => self.spared_before_deadline(subject),
         };
         let replicas = self.view.replicas.get(node.id.as_str());
@@ -191,6 +191,16 @@ impl Planner<'_> {
             // A Pod can get GPUs from its image alone, and then only its processes show that.
             services: *scope != RepairScope::Node && !subject.gpus.has_unlisted_process(scope),
         }
+    }
+
+    /// Spares the work outside the scope, and a worker whose jobs may have started after the drain.
+    /// Only a cloud's interruption ends those in any case.
+    fn spared_at_deadline(&self, subject: Subject<'_>, permission: &Permission) -> Spared {
+        let mut spared = self.outside(subject, permission.scope());
+        let open =
+            subject.seen.work.iter().filter(|job| job.takes_jobs && !permission.is_interruption());
+        spared.jobs.extend(open.map(|job| job.id.clone()));
+        spared
     }
 
     /// Orders the replicas' evictions by their harm. A dead one goes first, because a disruption
@@ -242,7 +252,7 @@ impl Planner<'_> {
         orders.signals.extend(warned.map(|job| (job.clone(), permission.clone())));
         // A job with a signal has had its warning, and keeps the machine for as long as possible.
         let must_leave = |job: &Work| match is_within(0) {
-            true => job.has_returned,
+            true => job.has_returned && !job.takes_jobs,
             false => {
                 permission.is_interruption()
                     && job.signal.is_none()

@@ -256,6 +256,18 @@ async fn repair_of_a_stopped_gpu_does_not_wait_for_a_job_that_cannot_exit(
 }
 
 #[tokio::test(flavor = "current_thread")]
+async fn no_deadline_ends_a_slurm_worker_that_still_takes_jobs() {
+    let worker = Work { takes_jobs: true, is_protected: true, ..job("worker", &[0, 1]) };
+    let mut cluster = Cluster::running(vec![worker, job("report", &[])]).await;
+    cluster.fleet.event(NODE, fault(79, "reboot", "")).await;
+    assert_eq!(cluster.evictions_within(HOUR + 300).await, ["evict report"]);
+    assert_eq!(cluster.fleet.progress(NODE), "fault drain running");
+    assert!(cluster.waits().contains("worker still takes Slurm jobs"), "{}", cluster.waits());
+    cluster.scheduler.change("n1", |node| node.work[0].takes_jobs = false);
+    assert_eq!(cluster.evictions_within(10).await, ["evict worker"]);
+}
+
+#[tokio::test(flavor = "current_thread")]
 async fn dead_replica_leaves_before_a_working_one() {
     let mut cluster = Cluster::running(vec![replica("a-working", 1), replica("b-dead", 0)]).await;
     cluster.fleet.event(NODE, fault(79, "reboot", "")).await;

@@ -81,13 +81,20 @@ fn of_listed(
     let returned = work.iter().find(|job| job.has_returned);
     let returned = returned
         .map(|job| describe_job(&job.to_record()) + " returned to the node after an eviction");
+    let open = work.iter().find(|job| job.takes_jobs).map(|job| {
+        format!(
+            "{} still takes Slurm jobs, so no deadline ends it; drain its node in Slurm, and delete \
+             the Pod once that is idle",
+            job.id
+        )
+    });
     Testimony {
         grace_ends: evicted.grace_ends(&work).map(LogTime::from_ms),
         is_dead: match node.is_lost() {
             true => view.unresponsive_since_ms.get(id).is_some_and(is_abandoned),
             false => evicted.is_all_dead(&work, view.at_ms),
         },
-        obstacle: returned.or_else(|| evicted.refusal.clone()),
+        obstacle: open.or(returned).or_else(|| evicted.refusal.clone()),
         ..Testimony::new(occupancy, LogTime::from_ms(view.at_ms))
     }
 }

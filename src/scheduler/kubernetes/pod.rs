@@ -371,6 +371,9 @@ impl Pod {
             can_use_spare: self.has_devices() && self.owner().is_some(),
             crashed_ms: self.crashed_ms(now_ms).filter(|_| self.has_devices()),
             is_movable: self.role() == Role::Reschedulable && !self.is_still_protected(now_ms),
+            takes_jobs: slurm_workers::is_worker(self)
+                && !slurm_workers::is_closed(self)
+                && !self.is_terminating(),
             // The Slurm jobs on a worker's other GPUs may be working.
             is_protected: self.is_fixed()
                 || self.is_still_protected(now_ms)

@@ -17,16 +17,21 @@ pub(super) fn is_of_slinky(pod: &Pod) -> bool {
     })
 }
 
-/// Returns whether Slinky reports that a worker is drained and has no job. Soperator reports no such
-/// thing. Source: `IsNodeDrained` in SlinkyProject/slurm-operator.
+/// Returns whether Slinky reports that a worker takes no new job. Soperator reports no such thing.
+pub(super) fn is_closed(pod: &Pod) -> bool {
+    has_state(pod, "Drain") && !has_state(pod, "Undrain")
+}
+
+/// Returns whether Slinky reports that a worker is drained and has no job. Source: `IsNodeDrained` in
+/// SlinkyProject/slurm-operator.
 pub(super) fn is_empty(pod: &Pod) -> bool {
-    let is = |state: &str| {
-        let mut conditions = pod.status.conditions.iter();
-        conditions.any(|one| {
-            one.status == "True" && one.kind.strip_prefix("SlurmNodeState") == Some(state)
-        })
-    };
-    is("Drain") && !["Undrain", "Allocated", "Mixed", "Completing"].into_iter().any(is)
+    is_closed(pod) && !["Allocated", "Mixed", "Completing"].iter().any(|one| has_state(pod, one))
+}
+
+fn has_state(pod: &Pod, state: &str) -> bool {
+    let mut conditions = pod.status.conditions.iter();
+    conditions
+        .any(|one| one.status == "True" && one.kind.strip_prefix("SlurmNodeState") == Some(state))
 }
 
 #[cfg(test)]
@@ -54,7 +59,9 @@ mod tests {
             }))
             .unwrap();
             assert_eq!((pod.role(), is_of_slinky(&pod)), (role, kind == "NodeSet"), "{states:?}");
-            assert_eq!(pod.work(true, 0).unwrap().is_protected, role == Role::RunToCompletion);
+            let work = pod.work(true, 0).unwrap();
+            assert_eq!(work.is_protected, role == Role::RunToCompletion);
+            assert_eq!(work.takes_jobs, !states.contains(&"Drain"));
         }
     }
 }
