@@ -19,7 +19,7 @@ from cluster import ADMIN, ETCD, HOME, ROOT, Cluster
 
 NODES, PODS = "/api/v1/nodes", "/api/v1/namespaces/default/pods"
 ACCOUNTS, RBAC = "/api/v1/namespaces/default/serviceaccounts", "/apis/rbac.authorization.k8s.io/v1"
-GPU, TAINT, DESCRIPTION = "nvidia.com/gpu", "navarch.dev/cordoned", "kubernetes.io/description"
+GPU, TAINT, DESCRIPTION = "nvidia.com/gpu", "status-taint.cluster-autoscaler.kubernetes.io/navarch", "kubernetes.io/description"
 LABELS = {"pool": "training"}
 
 

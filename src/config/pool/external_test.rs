@@ -52,3 +52,14 @@ fn mistakes_in_an_external_pool_name_their_remedy() {
         assert!(error.contains(expected), "{keys}: {error}");
     }
 }
+
+#[test]
+fn status_taint_is_the_default_and_turning_it_off_is_exported() {
+    for (keys, expected) in [("", true), (", kubernetes: {status_taint: false}", false)] {
+        let text = file(&format!("external: {{}}, scheduler: {{type: kubernetes{keys}}}"));
+        let fleet = parse_fleet(&text, "f").unwrap();
+        let cluster = fleet.pools[0].notifier.as_ref().and_then(|one| one.kubernetes.as_ref());
+        assert_eq!(cluster.unwrap().uses_status_taint, expected);
+        assert_eq!(parse_fleet(&export(&fleet).write(), "f").unwrap(), fleet);
+    }
+}

@@ -71,9 +71,9 @@ keys! {
         kubeconfig: text() => kubeconfig;
         /// The context in that file. Default: its current context.
         context: text() => context;
-        /// Whether Navarch's taint has a key that cluster-autoscaler disregards by itself. Default:
-        /// `false`.
-        status_taint: flag() => uses_status_taint;
+        /// Whether Navarch's taint has a key that cluster-autoscaler disregards, unless a Pod
+        /// tolerates only `navarch.dev/cordoned`. With `false`, it always has that key.
+        status_taint: flag().default(true).exports_zero() => uses_status_taint;
     }
 }
 

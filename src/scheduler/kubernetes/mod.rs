@@ -140,6 +140,8 @@ pub struct Kubernetes {
     has_failed: AtomicBool,
     returns: Returns,
     tolerated: ToleratedTaints,
+    /// The key of Navarch's taint, which depends on the Pods of the last snapshot.
+    taint: Mutex<&'static str>,
     /// The nodes that had a worker of Slinky in the last snapshot.
     slinky_nodes: Mutex<BTreeSet<String>>,
 }
@@ -175,6 +177,7 @@ impl Kubernetes {
             has_failed: AtomicBool::new(false),
             returns: Returns::default(),
             tolerated: ToleratedTaints::default(),
+            taint: Mutex::new(names::TAINT),
             slinky_nodes: Mutex::default(),
         })
     }
@@ -197,14 +200,10 @@ impl Kubernetes {
     }
 
     async fn cordon(&self, node: &str, reason: &str, protects: bool) -> Result<(), SchedulerError> {
-        let key = self.taint();
+        let key = *self.taint.lock();
         let is_unschedulable = self.slinky_nodes.lock().contains(node);
         let cordon = Some(Cordon { reason, key, protects, is_unschedulable });
         self.record_write(node, hold::set_taint(&self.connection()?.api, node, cordon).await)
-    }
-
-    fn taint(&self) -> &'static str {
-        if self.options.uses_status_taint { names::STATUS_TAINT } else { names::TAINT }
     }
 
     /// Records a write to `node`, so that the next snapshot reflects it.
@@ -248,10 +247,11 @@ impl Scheduler for Kubernetes {
         let mut snapshot = snapshot::build(&nodes, &pods, &queued, devices.as_ref(), now_ms);
         self.returns.mark(&mut snapshot);
         self.tolerated.mark(&mut snapshot.nodes, &pods);
+        let taint = taints::own_key(self.options.uses_status_taint, &pods);
+        *self.taint.lock() = taint;
         for one in snapshot.nodes.iter_mut().map(|node| &mut node.ownership) {
             let lacks_part = one.needs_unschedulable && !one.is_unschedulable;
-            one.has_outdated_cordon =
-                one.own_taint.is_some_and(|key| key != self.taint() || lacks_part);
+            one.has_outdated_cordon = one.own_taint.is_some_and(|key| key != taint || lacks_part);
         }
         let slinky = snapshot.nodes.iter().filter(|node| node.ownership.needs_unschedulable);
         *self.slinky_nodes.lock() = slinky.map(|node| node.name.clone()).collect();

@@ -6,7 +6,7 @@ use navarch_host::{Clock, Environment};
 
 /// Options for connecting to a Kubernetes cluster.
 pub struct KubernetesOptions {
-    /// Whether Navarch's taint has the key that cluster-autoscaler disregards.
+    /// Whether Navarch's taint has the key that cluster-autoscaler disregards, if the Pods allow that.
     pub uses_status_taint: bool,
     /// The path of a kubeconfig file. If `None`, the in-cluster configuration is used.
     pub kubeconfig: Option<PathBuf>,

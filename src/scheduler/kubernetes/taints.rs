@@ -1,11 +1,21 @@
-//! Finds the taints that keep all Pods with devices off a node.
+//! Finds the taints that keep all Pods with devices off a node, and the key for Navarch's own.
 
 use std::{collections::BTreeSet, sync::Arc};
 
 use navarch_host::Mutex;
 
-use super::pod::Pod;
+use super::{
+    names::{STATUS_TAINT, TAINT},
+    pod::Pod,
+};
 use crate::SchedulerNode;
+
+/// Returns the key for Navarch's taint. It is the one that cluster-autoscaler disregards, unless that
+/// would keep out a Pod that is meant to run on cordoned nodes.
+pub(super) fn own_key(prefers_status: bool, pods: &[Arc<Pod>]) -> &'static str {
+    let needs_plain_key = |pod: &Arc<Pod>| pod.tolerates(TAINT) && !pod.tolerates(STATUS_TAINT);
+    if prefers_status && !pods.iter().any(needs_plain_key) { STATUS_TAINT } else { TAINT }
+}
 
 /// The keys and values of the taints that a Pod with devices has tolerated. They are remembered, so
 /// that a node that is reserved for one team stays in service between that team's jobs.
@@ -46,6 +56,22 @@ mod tests {
 
     use super::*;
     use crate::kubernetes::{describe_node, snapshot_test::read};
+
+    #[test]
+    fn own_taint_is_a_status_taint_unless_a_pod_tolerates_only_the_other_key() {
+        for (prefers_status, keys, expected) in [
+            (true, &[][..], STATUS_TAINT),
+            (true, &[""], STATUS_TAINT),
+            (true, &[TAINT, STATUS_TAINT], STATUS_TAINT),
+            (true, &[TAINT], TAINT),
+            (false, &[], TAINT),
+        ] {
+            let all: Vec<_> =
+                keys.iter().map(|key| json!({ "key": key, "operator": "Exists" })).collect();
+            let pods = read(&[json!({ "metadata": {}, "spec": { "tolerations": all } })]);
+            assert_eq!(own_key(prefers_status, &pods), expected, "{keys:?}");
+        }
+    }
 
     #[test]
     fn taint_stays_tolerated_after_the_pod_that_tolerated_it_has_ended() {
