@@ -85,7 +85,7 @@ def drain_reason(node: dict[str, Any]) -> str:
     annotations = node["metadata"].get("annotations", {})
     if node["spec"].get("unschedulable"):
         return annotations[DESCRIPTION]
-    tainted = any(taint["key"] == TAINT for taint in node["spec"].get("taints", []))
+    tainted = any(taint["key"] in (TAINT, "navarch.dev/cordoned") for taint in node["spec"].get("taints", []))
     return annotations.get("navarch.dev/reason", "no reason") if tainted else ""
 
 

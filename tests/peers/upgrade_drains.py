@@ -19,6 +19,8 @@ def play(bed: Testbed, release: str, first_level: int) -> None:
     kubernetes = scheduler_kubernetes.Kubernetes(bed.programs)
     pool = bed.start_scheduler(kubernetes)
     del pool["autoscaling"], pool["workload"]["fatal_deadline"]
+    # The default taint needs a higher feature level than the release may have.
+    pool["notifier"]["kubernetes"]["status_taint"] = False
     group = bed.start_group(build=release)
     # Each step of a story checks that no job has been ended.
     story = Story(bed.name, group, kubernetes, 3, 3)
