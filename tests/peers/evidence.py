@@ -201,10 +201,25 @@ def archive_and_hash_survive_the_termination(programs: Programs) -> None:
     check_archive(s3.get_object(Bucket="evidence", Key=evidence["location"].removeprefix("s3://evidence/"))["Body"].read(), evidence)
 
 
+def kernel_log_and_readings_outlive_a_machine_without_an_upload(programs: Programs) -> None:
+    group, machine = start_group(programs), Machine(programs, "n1")
+    lines = [f"NVRM: GPU0 RPC history entry {number}" for number in range(30)]
+    machine.kmsg.write_text("".join(f"{line}\n" for line in lines))
+    agent = machine.start(group.servers, "--diagnostic=collect=/bin/true")
+    assert "--evidence-upload" in group.findings("evidence")[0]
+    machine.fail()
+    evidence_with(group, "finished")
+    kill(agent)
+    shutil.rmtree(machine.folder)
+    for verb in ("get", "export"):
+        text = group.run("incident", verb, "inc-1")
+        assert all(fact in text for fact in (*lines, "fallen off the bus", "GPU 0: ", "GPU 2: ")), text
+
+
 def rollout_fails_until_its_program_installs_the_expected_driver(programs: Programs) -> None:
     group, machine = start_group(programs), Machine(programs, "n1")
     machine.start(group.servers, f"--diagnostic=upgrade={machine.script('upgrade', 'true')}")
-    assert "--evidence-upload" in group.findings("evidence")[0]
+    assert not group.findings("evidence")
     group.run("rollout", "start", "n1", "--action", "run:upgrade", "--expect-driver", "580.*", "--yes")
     wait_for("the failure", lambda: "is 550.54.15, but 580.* is expected" in group.rollout()["nodes"][0]["message"], group.explain)
     machine.script("upgrade", f"echo driver 0 580 >{machine.gpus}")
@@ -217,6 +232,7 @@ def main() -> None:
         hung_collector_and_upload_delay_a_reboot_only_until_the_timeout,
         observed_node_gets_a_ticket_and_a_partial_report_from_the_helper,
         archive_and_hash_survive_the_termination,
+        kernel_log_and_readings_outlive_a_machine_without_an_upload,
         rollout_fails_until_its_program_installs_the_expected_driver,
     ):
         if any(part in check.__name__ for part in sys.argv[1:] or [""]):

@@ -11,6 +11,8 @@ use crate::{
 pub const EVIDENCE_LABEL: &str = "navarch.evidence";
 /// The value of [`EVIDENCE_LABEL`] if the agent copies its archives off the machine.
 pub const EVIDENCE_UPLOAD: &str = "upload";
+/// The diagnostic that adds a vendor's report to an archive.
+const EVIDENCE_COLLECTOR: &str = "collect";
 /// How many nodes of a pool are checked for an upload command. Their agents are usually alike.
 const CHECKED_NODES: usize = 1_000;
 
@@ -29,7 +31,8 @@ impl FleetState {
         })
     }
 
-    /// Returns a warning if a pool replaces machines whose agents upload no evidence.
+    /// Returns a warning if a pool replaces machines whose agents collect a vendor's report, but do
+    /// not upload it.
     #[doc(hidden)]
     pub fn evidence_warning(&self, pool: &PoolSpec) -> Option<String> {
         let is_manual =
@@ -39,11 +42,14 @@ impl FleetState {
         }
         let nodes = self.nodes_in_pool(&pool.name).filter(|node| !node.is_gone());
         let node = nodes.take(CHECKED_NODES).find(|node| {
-            node.metadata().labels.get(EVIDENCE_LABEL).is_some_and(|one| one != EVIDENCE_UPLOAD)
+            let labels = &node.metadata().labels;
+            let programs = labels.get(crate::PROGRAMS_LABEL).map_or("", String::as_str);
+            programs.split(',').any(|name| name == EVIDENCE_COLLECTOR)
+                && labels.get(EVIDENCE_LABEL).is_some_and(|one| one != EVIDENCE_UPLOAD)
         })?;
         Some(format!(
-            "pool {} replaces faulty machines, and their evidence archives are lost with them; \
-             start its agents, such as that of node {}, with --evidence-upload",
+            "pool {} replaces faulty machines, and the reports of the diagnostic `collect` are lost \
+             with them; start its agents, such as that of node {}, with --evidence-upload",
             pool.name, node.id
         ))
     }

@@ -575,10 +575,17 @@ fn released_node_names_its_check_without_the_outdated_message() {
 }
 
 #[test]
-fn evidence_warning_is_only_for_pools_whose_machines_are_replaced_automatically() {
+fn evidence_warning_is_only_for_vendor_reports_on_machines_that_are_replaced_automatically() {
     let mut fleet = fleet_at(HIGHEST_LEVEL);
-    join(&mut fleet, "n4", &[("pool", "a"), (navarch_fleet::EVIDENCE_LABEL, "local")]);
-    for (method, warns) in [("none", false), ("webhook", true)] {
+    for (method, programs, warns) in
+        [("none", "collect", false), ("webhook", "dcgm", false), ("webhook", "collect,dcgm", true)]
+    {
+        let evidence = (navarch_fleet::EVIDENCE_LABEL, "local");
+        join(
+            &mut fleet,
+            "n4",
+            &[("pool", "a"), evidence, (navarch_fleet::PROGRAMS_LABEL, programs)],
+        );
         let pool = log::PoolSpec {
             name: "a".to_owned(),
             mode: "repair".to_owned(),
