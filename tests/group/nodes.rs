@@ -98,6 +98,36 @@ pub(crate) async fn report_fatal_xid(client: &Client, node_id: &str) -> Option<C
 }
 
 #[tokio::test]
+async fn agents_without_a_state_dir_keep_separate_state_across_a_restart() {
+    let turn = Turn::take().await;
+    let group = start_with_tokens(&turn).await;
+    let operator = client(&turn, &group, OPERATORS);
+    let (folder, servers) = (group.directory(), group.addresses().join(","));
+    let start = |node_id: &str, token: &str| {
+        let flags = format!("agent --server {servers} --node-id {node_id} --fake-gpus 1");
+        let mut words = vec![format!("NAVARCH_AGENT_TOKEN={token}")];
+        words.push(env!("CARGO_BIN_EXE_navarch").to_owned());
+        words.extend(flags.split(' ').map(str::to_owned));
+        let log = folder.join(format!("{node_id}-{token}.log"));
+        let mut agent = Process::new(node_id, Path::new("/usr/bin/env"), words, log);
+        agent.start().unwrap();
+        agent
+    };
+    let (mut first, other) = (start("a", AGENTS), start("b", AGENTS));
+    healthy(&turn, &operator, &first, "a").await;
+    healthy(&turn, &operator, &other, "b").await;
+    assert_eq!(fs::read_dir(folder.join("state-home/navarch/agents")).unwrap().count(), 2);
+    first.kill().await.unwrap();
+    let again = start("a", "wrong");
+    until(&turn.host, "a registration with the stored secret", LIMIT, || async {
+        let log = again.log_tail();
+        if log.contains("registered") { Ok(()) } else { Err(log) }
+    })
+    .await
+    .unwrap();
+}
+
+#[tokio::test]
 async fn node_with_its_own_secret_cannot_be_impersonated_by_a_shared_token_or_another_node() {
     let turn = Turn::take().await;
     let group = start_with_tokens(&turn).await;

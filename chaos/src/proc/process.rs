@@ -122,6 +122,8 @@ impl Process {
             // The child must not inherit the user's tokens, which may belong to a real deployment.
             .env_remove("NAVARCH_AUTH_TOKEN")
             .env_remove("NAVARCH_AGENT_TOKEN")
+            // An agent without --state-dir must not find the state of another run.
+            .env("XDG_STATE_HOME", std::path::absolute(self.log.with_file_name("state-home"))?)
             .envs(self.environment.iter().cloned())
             .stdin(Stdio::piped())
             .stdout(log.try_clone()?)

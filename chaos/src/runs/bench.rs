@@ -33,6 +33,8 @@ pub(super) async fn bench<T: DeserializeOwned>(
     let output = Command::new(program)
         .arg("bench")
         .args(arguments)
+        // Listing a large fleet first would disturb what is measured at the same time.
+        .args(arguments.first().filter(|name| *name != "controllers").map(|_| "--force"))
         .args(["--output", "json", "--server", &addresses.join(",")])
         .env_remove("NAVARCH_AUTH_TOKEN")
         .stdin(Stdio::null())

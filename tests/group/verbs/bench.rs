@@ -25,6 +25,17 @@ pub(super) async fn run(turn: &Turn, verbs: &VerbTree) {
     cli.wait("list", json!([{"provider": "bench"}, failed])).await;
     cli.wait("events --kind command-finished", json!([{"kind": "command-finished"}])).await;
 
+    let agent = ["agent", "--node-id", "real", "--fake-gpus", "1", "--server", &cli.servers];
+    let agent = cli.start(&agent);
+    cli.wait("get real", json!({"node_id": "real"})).await;
+    for operation in ["writes", "reads", "heartbeats", "reports", "commands", "faults"] {
+        let line = format!("bench {operation} --duration 100ms --server {}", cli.servers);
+        let error = cli.try_output(&line).await.unwrap_err();
+        assert!(error.contains("such as real") && error.contains("--force"), "{error}");
+    }
+    cli.shows("bench writes --clients 1 --duration 100ms --force", json!({"failed": 0})).await;
+    cli.stop(agent).await;
+
     let line = "bench controllers --nodes 4 --pools 2 --passes 1";
     cli.shows(line, json!({"nodes": 4, "passes": [{"controller": "autoscaler"}]})).await;
     cli.shows("bench incidents --nodes 2 --incidents 5", json!({"incidents": 5})).await;
