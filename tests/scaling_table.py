@@ -25,7 +25,7 @@ STABILIZATION_SECONDS = 300
 STRATEGIES = [
     "{type: reactive}",
     "{type: reactive, scale_down_at: 55}",
-    "{type: predictive, scale_down: true}",
+    "{type: predictive}",
 ]
 
 Trace = list[tuple[float, float]]

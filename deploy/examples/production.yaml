@@ -48,9 +48,7 @@ pools:
     budget: {dollars_a_month: 400000, then: hold}
 
     scheduler: {partition: train}
-    health:
-      auto_replace: true                # a `health` block without this key or `repair` repairs nothing
-      preflight: check-gpus
+    health: {preflight: check-gpus}
     maintenance_windows:                # for rollouts; repairs do not wait
       - {days: [saturday, sunday], start: 22, end: 6, time_zone: America/New_York}
 

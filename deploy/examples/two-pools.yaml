@@ -26,9 +26,6 @@ pools:
       type: reactive
       scale_up_at: 75
       scale_down_at: 25
-    health:
-      unhealthy_after: 2
-      auto_replace: true
     labels:
       workload: training
 
@@ -48,6 +45,3 @@ pools:
 
 defaults:
   ssh_keys: [ops-team]
-  health:
-    unhealthy_after: 2
-    auto_replace: true

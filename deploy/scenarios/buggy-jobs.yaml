@@ -12,7 +12,6 @@ config:
       instance_type: h100-8x
       min_nodes: 8
       max_nodes: 10
-      health: {auto_replace: true, unhealthy_after: 2}
 timeline:
   - {at: 10m, fail: {pool: training, nodes: 1, how: xid, xid: 13}}
   - {at: 25m, fail: {pool: training, nodes: 1, how: xid, xid: 31}}

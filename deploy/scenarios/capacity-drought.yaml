@@ -20,7 +20,6 @@ config:
       max_nodes: 12
       cooldown: 1m
       autoscaling: {type: reactive, scale_up_at: 80, scale_down_at: 20}
-      health: {auto_replace: true}
 clouds:
   second: {boot_delay: 90s, capacity: {h100-8x: 5}}
 timeline:

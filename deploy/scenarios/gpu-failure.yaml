@@ -15,7 +15,7 @@ config:
       min_nodes: 4
       max_nodes: 6
       # Allows replacing half of the pool per hour. The default would allow only one of the four machines.
-      health: {unhealthy_after: 2, auto_replace: true, replace_per_hour_percent: 50}
+      health: {replace_per_hour_percent: 50}
 timeline:
   # XID 79: the GPU has fallen off the bus. In this scenario, a reboot does not recover it.
   - at: 3m

@@ -25,7 +25,7 @@ config:
       cooldown: 3s
       autoscaling: {type: reactive, scale_up_at: 80, scale_down_at: 20}
       # The default disruption budget is meant for large pools, so it is raised here.
-      health: {unhealthy_after: 2, auto_replace: true, replace_at_once_percent: 50, replace_per_hour_percent: 200}
+      health: {replace_at_once_percent: 50, replace_per_hour_percent: 200}
 clouds:
   first: {boot_delay: 1s, shutdown_delay: 1s}
   second: {boot_delay: 2s, shutdown_delay: 1s}

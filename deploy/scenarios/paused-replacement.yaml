@@ -12,7 +12,6 @@ config:
       instance_type: h100-8x
       min_nodes: 8
       max_nodes: 10
-      health: {auto_replace: true}
 clouds:
   cloud: {boot_delay: 5m}
 timeline:

@@ -11,7 +11,7 @@ config:
       min_nodes: 2
       max_nodes: 40
       scale_up_cooldown: 30s
-      autoscaling: {type: predictive, scale_down: true}
+      autoscaling: {type: predictive}
 clouds:
   cloud: {boot_delay: 8m}
 timeline:

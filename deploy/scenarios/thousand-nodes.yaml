@@ -19,7 +19,6 @@ config:
       region: eu
       min_nodes: 1000
       max_nodes: 1050
-      health: {unhealthy_after: 2, auto_replace: true}
 timeline:
   - at: 6m
     fail: {pool: training, percent: 1, how: silent}

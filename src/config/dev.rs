@@ -25,11 +25,6 @@ pools:
     cooldown: 30s
     autoscaling:
       type: reactive
-      scale_up_at: 80
-      scale_down_at: 20
-    health:
-      unhealthy_after: 2
-      auto_replace: true
     labels:
       workload: training
 "

@@ -1,6 +1,6 @@
 use std::fs;
 
-use navarch_proto::fleet::FleetSpec;
+use navarch_proto::fleet::{FleetSpec, autoscaling::Strategy};
 
 use crate::{
     every_key_test::EVERYTHING, export, load_text, parse, parse_fleet, read_source, with_pools,
@@ -27,6 +27,24 @@ fn exported_configuration_reads_back_unchanged() {
     for text in [EVERYTHING, include_str!("../../deploy/examples/reference.yaml"), zeros] {
         assert_reads_back(&fleet(text));
     }
+}
+
+#[test]
+fn stored_false_survives_an_export_and_an_omitted_key_shows_its_default_in_the_diff() {
+    let pool =
+        POOL.replace('}', ", health: {unhealthy_after: 3}, autoscaling: {type: predictive}}");
+    let file = fleet(&format!("{BASE}pools: {{a: {pool}}}"));
+    let mut stored = file.clone();
+    stored.pools[0].auto_replace = false;
+    let strategy = &mut stored.pools[0].autoscaling.as_mut().unwrap().strategy;
+    let Some(Strategy::Predictive(predictive)) = strategy else { panic!("{strategy:?}") };
+    predictive.scale_down = false;
+    assert_reads_back(&stored);
+    let changes = ["autoscaling.scale_down", "health.auto_replace"];
+    assert_eq!(
+        crate::diff(&stored, &file),
+        changes.map(|key| format!("pools.a.{key}: false -> true"))
+    );
 }
 
 #[test]

@@ -95,6 +95,8 @@ pub use navarch_fleet::{configured_price as price, market_of};
 #[doc(hidden)]
 pub use navarch_proto::InstanceTypeNames;
 #[doc(hidden)]
+pub use pool::cloud_needs::unenforceable_budget;
+#[doc(hidden)]
 pub use pool::setup_commands::{quoted, render};
 #[doc(hidden)]
 pub use provider::provider_type::{LAMBDA_URL, ProviderType};

@@ -95,11 +95,12 @@ fn heartbeat_timeout_defaults_to_three_intervals() {
 
 #[rstest]
 #[case::no_block("", "", (2, true))]
-#[case::block_without_auto_replace("health: {unhealthy_after: 5}", "", (5, false))]
-#[case::an_empty_block("health: {}", "", (2, false))]
+#[case::block_without_auto_replace("health: {unhealthy_after: 5}", "", (5, true))]
+#[case::an_empty_block("health: {}", "", (2, true))]
 #[case::all_keys_set("health: {unhealthy_after: 3, auto_replace: true}", "", (3, true))]
-#[case::from_the_defaults("", "health: {unhealthy_after: 4}", (4, false))]
-#[case::the_pool_wins("health: {auto_replace: true}", "health: {unhealthy_after: 4}", (2, true))]
+#[case::from_the_defaults("", "health: {unhealthy_after: 4}", (4, true))]
+#[case::key_by_key("health: {auto_replace: false}", "health: {unhealthy_after: 4}", (4, false))]
+#[case::the_pool_wins("health: {unhealthy_after: 2}", "health: {unhealthy_after: 4}", (2, true))]
 fn pool_health_settings_override_config_defaults_which_override_built_in_values(
     #[case] of_pool: &str,
     #[case] of_defaults: &str,
@@ -152,6 +153,21 @@ fn dev_config_loads_with_pool_limits_derived_from_node_count(
     assert_eq!(config.warnings.len(), usize::from(nodes == 0), "{:?}", config.warnings);
     let pool = pool(&config, "training");
     assert_eq!((pool.min_nodes, pool.max_nodes), (min, max));
+}
+
+#[rstest]
+#[case("{type: predictive}", 1)]
+#[case("{type: composite, strategies: [{type: reactive}, {type: predictive}]}", 1)]
+#[case("{type: composite, strategies: [{type: reactive}, {type: queue}]}", 0)]
+#[case("{type: predictive, fallback: {type: demand}}", 0)]
+fn pool_that_cannot_launch_its_first_machine_produces_a_warning(
+    #[case] strategy: &str,
+    #[case] expected: usize,
+) {
+    let pool = format!("provider: f, instance_type: t, max_nodes: 1, autoscaling: {strategy}");
+    let warnings =
+        read(&format!("providers: {{f: {{type: fake}}}}\npools: {{p: {{{pool}}}}}")).warnings;
+    assert_eq!(warnings.len(), expected, "{warnings:?}");
 }
 
 #[test]

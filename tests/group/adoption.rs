@@ -120,7 +120,7 @@ impl Rig {
   plain: {{type: http, url: '{url}'}}
 pools:
   c: {{provider: plain, instance_type: h100-8x, max_nodes: 1}}
-  a: {{provider: cloud, instance_type: h100-8x, max_nodes: 1, user_data: none, health: {{preflight: check-gpus}}}}
+  a: {{provider: cloud, instance_type: h100-8x, max_nodes: 1, user_data: none, health: {{auto_replace: false, preflight: check-gpus}}}}
   b: {{provider: twin, instance_type: h100-8x, max_nodes: 2, user_data: none}}
   far: {{provider: cloud, instance_type: h100-8x, max_nodes: 1, user_data: none, zones: [us-east-1b]}}
 "

@@ -29,19 +29,17 @@ FABRIC = ("links * 18", "fabric * 3", "mask * 170")
 ROUTE = "Iface Destination Gateway Flags RefCnt Use Metric Mask\nbond0 00000000 0100000A 0003 0 0 0 00000000"
 # The delays are shortened, so that a repair is due after the next reading.
 POOLS = """providers: {c: {type: fake}}
-defaults:
-  health: {auto_replace: false, checks: {port-down: {hold_for: 0s}, port-rate: {hold_for: 0s}, card-fault: {hold_for: 0s},
+pools:
+  alike: &alike {provider: c, instance_type: t, max_nodes: 9, health: {auto_replace: false, checks: {port-down: {hold_for: 0s}, port-rate: {hold_for: 0s}, card-fault: {hold_for: 0s},
     nvlink-down: {hold_for: 0s}, nvlink-fabric: {hold_for: 0s}, pcie-width: {after: 0s}, pcie-speed: {after: 0s}, nvme-down: {after: 0s},
     read-only: {hold_for: 0s}, gpu-slowdown: {limit: 1}},
     custom_checks: {plain: {interval: 2s}, slow: {interval: 2s, timeout: 1s}, nhc: {interval: 2s, nonzero_fails: true, action: reboot},
-      idle: {interval: 2s, idle_only: true}, rare: {interval: 1h}}}
-pools:
-  alike: {provider: c, instance_type: t, max_nodes: 9}
-  common: {provider: c, instance_type: t, max_nodes: 9}
+      idle: {interval: 2s, idle_only: true}, rare: {interval: 1h}}}}
+  common: *alike
   patient: {provider: c, instance_type: t, max_nodes: 9, health: {auto_replace: false, release_after: 1s, checks: {port-down: {hold_for: 1h}}}}
   fast: {provider: c, instance_type: t, max_nodes: 9, health: {auto_replace: false, checks: {port-rate: {action: warn}, nvlink-down: {action: warn}},
     expect: {ports: {count: 2, gbps: 800}, nvlinks: 72}}}
-  each: {provider: c, instance_type: t, max_nodes: 199}
+  each: {<<: *alike, max_nodes: 199}
   strict: {provider: c, instance_type: t, max_nodes: 9, health: {auto_replace: false, checks: {port-down: {action: hold}, nvme-missing: {action: warn}},
     expect: {ports: {count: 3}, nvme: 2, mounts: [/scratch], driver: '580.*', kernel: '6.*'}}}
 """

@@ -26,7 +26,6 @@ def configuration_applies_unchanged_and_rolls_back(group: DevGroup) -> None:
     group.expect("apply -f - --dry-run", "running agents keep", stdin=json.dumps(fewer_checks))
     fleet["pools"]["new"] = {"provider": "fake", "instance_type": "h100-8x", "max_nodes": 2, "health": {"unhealthy_after": 3}}
     group.expect("apply -f - --dry-run", "0 to 2 machines of type h100-8x; about $0 to $", stdin=json.dumps(fleet))
-    group.expect("apply -f - --dry-run", "neither repaired nor replaced", stdin=json.dumps(fleet))
     for _ in range(2):
         response = group.call("OperatorService/ApplyFleet", {"yaml": json.dumps(fleet), "reason": "ticket-7"}, "repeated")
         assert response["changes"] == ["pools.new: added"], response
@@ -80,7 +79,7 @@ def output_matches_the_state(group: DevGroup) -> None:
     assert json.loads(group.expect("status -o json"))["cluster_id"][:8] in group.page("/ui/")
     fleet = yaml.safe_load(group.expect("config get --pool training"))
     smaller = {"pools": {"training": fleet["pools"]["training"] | {"min_nodes": 1, "max_nodes": 5}}}
-    group.expect("apply -f - --pool training --dry-run", "scale down from 18", stdin=json.dumps(smaller))
+    group.expect("apply -f - --pool training --dry-run", "scale down from 18 to 5", stdin=json.dumps(smaller))
     fleet["pools"]["training"]["budget"] = {"dollars_a_month": 1, "then": "hold"}
     group.expect("apply -f - --pool training", stdin=json.dumps(fleet))
     wait_for("the spent budget", lambda: "budget" in group.run("pool scale training --nodes 30 --dry-run").stderr)

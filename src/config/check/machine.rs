@@ -107,12 +107,8 @@ keys! {
 /// Returns the key of the built-in or of the custom checks, which are stored in one map.
 fn checks(kind: &str, block: &'static Block<MachineCheckSettings>) -> Key<Checks> {
     let is_custom = block.name == CUSTOM_CHECK.name;
-    let belongs = move |name: &str, check: &MachineCheckSettings| {
-        let is_program = check.interval_ms.or(check.timeout_ms).is_some()
-            || check.idle_only
-            || check.nonzero_fails;
-        (is_program || built_in(name).is_none()) == is_custom
-    };
+    let belongs =
+        move |name: &str, check: &MachineCheckSettings| is_program(name, check) == is_custom;
     Key::<Checks>::new(kind)
         .write(move |all| {
             block.write_named(all.iter().filter(|(name, check)| belongs(name, check)))
@@ -124,12 +120,21 @@ fn checks(kind: &str, block: &'static Block<MachineCheckSettings>) -> Key<Checks
         })
 }
 
+/// Returns whether the settings are those of a custom check, which may have a built-in one's name.
+fn is_program(name: &str, check: &MachineCheckSettings) -> bool {
+    check.interval_ms.or(check.timeout_ms).is_some()
+        || check.idle_only
+        || check.nonzero_fails
+        || built_in(name).is_none()
+}
+
 fn read_built_in(health: &Section<'_>, key: &str, all: &mut Checks) {
     let Some(block) = health.section(key, &built_in_names()) else { return };
     for &BuiltIn { name, rule, .. } in BUILT_IN {
         let Some(check) = CHECK.open(&block, name) else { continue };
         reject_unused(&check, name, rule);
-        all.insert(name.to_owned(), CHECK.read(&check));
+        let inherited = all.remove(name).filter(|settings| !is_program(name, settings));
+        all.insert(name.to_owned(), CHECK.read_over(&check, inherited.unwrap_or_default()));
     }
 }
 
@@ -149,18 +154,20 @@ fn reject_unused(check: &Section<'_>, name: &str, default: Rule) {
 
 fn read_custom(health: &Section<'_>, key: &str, all: &mut Checks) {
     let Some(block) = health.free_section(key) else { return };
-    if block.entries().count() > MAX_CUSTOM_CHECKS {
-        let message = format!("a node has at most {MAX_CUSTOM_CHECKS} custom checks; remove some");
-        health.problem(key, message);
-    }
+    let of_built_in = health.free_section("checks");
     for name in block.entries().map(|entry| &entry.key) {
         if let Err(message) = check_custom_name(name) {
             block.problem(name, message);
-        } else if all.contains_key(name) {
+        } else if of_built_in.as_ref().is_some_and(|checks| checks.has(name)) {
             block.problem(name, format!("`{name}` is also in `checks`; remove one of them"));
         }
-        let check = CUSTOM_CHECK.open(&block, name);
-        all.extend(check.map(|check| (name.clone(), CUSTOM_CHECK.read(&check))));
+        let Some(check) = CUSTOM_CHECK.open(&block, name) else { continue };
+        let inherited = all.remove(name).filter(|settings| is_program(name, settings));
+        all.insert(name.clone(), CUSTOM_CHECK.read_over(&check, inherited.unwrap_or_default()));
+    }
+    if all.iter().filter(|(name, check)| is_program(name, check)).count() > MAX_CUSTOM_CHECKS {
+        let message = format!("a node has at most {MAX_CUSTOM_CHECKS} custom checks; remove some");
+        health.problem(key, message);
     }
 }
 

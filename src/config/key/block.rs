@@ -239,7 +239,11 @@ impl<T: Default + PartialEq + 'static> Block<T> {
     /// Returns a key for this block, which is stored as `None` if it is absent.
     pub(crate) fn optional(&'static self) -> Key<Option<T>> {
         Key::<Option<T>>::new(self.name)
-            .read(move |parent, key, one| *one = self.open(parent, key).map(|it| self.read(&it)))
+            .read(move |parent, key, message| {
+                if let Some(section) = self.open(parent, key) {
+                    self.read_into(&section, message.get_or_insert_default());
+                }
+            })
             .write(move |one| one.as_ref().map(|one| self.write(one)))
             .diff(move |one, path, leaves| one.iter().for_each(|one| self.diff(one, path, leaves)))
     }

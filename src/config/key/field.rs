@@ -67,8 +67,8 @@ impl<V: Clone + Default + PartialEq + Send + Sync + 'static> Field<V> {
         Self { export: Box::new(export), ..self }
     }
 
-    /// Sets the value that is stored if the key is omitted. Do not use it for a field with a higher
-    /// feature level than its message, because files without the key would then need that level.
+    /// Sets the value that is stored if the key is omitted. If the field has a higher feature level
+    /// than its message, files without the key then need that level.
     pub(crate) fn default(mut self, value: V) -> Self {
         let shown = (self.show)(&value);
         let is_number = shown.parse::<f64>().is_ok();
@@ -161,7 +161,9 @@ impl<V: Clone + Default + PartialEq + Send + Sync + 'static> Field<V> {
     pub(crate) fn optional(self) -> Key<Option<V>> {
         let Self { info, parse, show, export, default, .. } = self;
         Key::<Option<V>> { info, ..Key::new("") }
-            .read(move |block, key, field| *field = parse(block, key).or_else(|| default.clone()))
+            .read(move |block, key, field| {
+                *field = parse(block, key).or_else(|| default.clone()).or(field.take());
+            })
             .write(move |value| value.as_ref().map(&export))
             .diff(move |value, path, leaves| value.iter().for_each(|it| leaves.put(path, show(it))))
     }

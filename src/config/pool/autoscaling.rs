@@ -64,8 +64,9 @@ keys! {
         /// Predictive: the factor on the trend.
         growth_factor: number(0.0..=100.0).default(1.2).keeps_zero().used_by(&["predictive"])
             => predictive.growth_factor;
-        /// Predictive: whether it also shrinks the pool. Default: `false`.
-        scale_down: flag().used_by(&["predictive"]) => predictive.scale_down;
+        /// Predictive: whether it also shrinks the pool.
+        scale_down: flag().default(true).keeps_zero().used_by(&["predictive"])
+            => predictive.scale_down;
         /// Scheduled and predictive: the underlying strategy.
         fallback: nested(|all: &Strategies| all.fallback.as_deref())
             .used_by(&["scheduled", "predictive"]);

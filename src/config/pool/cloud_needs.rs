@@ -1,7 +1,7 @@
 //! Warnings for pool settings that a cloud provider would reject or ignore at launch time.
 
 use navarch_fleet::{configured_price as price, launch_options, market_of};
-use navarch_proto::fleet::{PoolProvider, PoolSpec, ProviderSpec};
+use navarch_proto::fleet::{FleetSpec, PoolProvider, PoolSpec, ProviderSpec};
 
 use crate::{
     provider::{
@@ -56,7 +56,7 @@ pub(crate) fn check(section: &Section<'_>, pool: &PoolSpec, providers: &[Provide
             ("instance_type", market_warning(pool, entry, spec)),
             ("instance_type", fabric_warning(pool, entry, spec)),
             ("labels", label_warning(pool, spec)),
-            ("budget", price_warning(pool, entry, spec)),
+            ("budget", missing_price(pool, entry, spec).map(|missing| missing.message)),
         ] {
             if let Some(message) = message.filter(|message| !seen.contains(message)) {
                 seen.push(message.clone());
@@ -166,7 +166,35 @@ fn fabric_warning(pool: &PoolSpec, entry: &PoolProvider, spec: &ProviderSpec) ->
     })
 }
 
-fn price_warning(pool: &PoolSpec, entry: &PoolProvider, spec: &ProviderSpec) -> Option<String> {
+/// Machines of a pool with a cost budget that lack their own price.
+struct MissingPrice {
+    /// Whether they count at the on-demand price, instead of not at all.
+    has_upper_bound: bool,
+    message: String,
+}
+
+/// Returns a message for each missing price that would keep a pool's `then: hold` from stopping its
+/// growth. Loading accepts such a configuration, so that a replica can start with it.
+pub fn unenforceable_budget(fleet: &FleetSpec, pool: &PoolSpec) -> Vec<String> {
+    let entries =
+        pool.providers.iter().filter(|_| pool.budget.as_ref().is_some_and(|one| one.hold));
+    let mut messages = Vec::new();
+    for entry in entries {
+        let provider = fleet.providers.iter().find(|spec| spec.name == entry.name);
+        let missing = provider.and_then(|spec| missing_price(pool, entry, spec));
+        let Some(missing) = missing.filter(|missing| !missing.has_upper_bound) else { continue };
+        let (name, why) = (&pool.name, missing.message);
+        messages.push(format!("pools.{name}.budget: `then: hold` needs a price, but {why}"));
+    }
+    messages.dedup();
+    messages
+}
+
+fn missing_price(
+    pool: &PoolSpec,
+    entry: &PoolProvider,
+    spec: &ProviderSpec,
+) -> Option<MissingPrice> {
     let (native, name) = (native_type(pool, entry, spec)?, &spec.name);
     pool.budget.as_ref()?;
     let (what, remedy) = match ProviderType::of(spec)? {
@@ -189,11 +217,14 @@ fn price_warning(pool: &PoolSpec, entry: &PoolProvider, spec: &ProviderSpec) -> 
         }
         _ => return None,
     };
-    let effect = match price(spec, native, "") {
-        Some(_) => "count towards the cost budget at the on-demand price, as an upper bound",
-        None => "do not count towards the cost budget",
+    let has_upper_bound = price(spec, native, "").is_some();
+    let effect = match has_upper_bound {
+        true => "count towards the cost budget at the on-demand price, as an upper bound",
+        false => "do not count towards the cost budget",
     };
-    Some(format!("provider `{name}` has no price for {what}, so its machines {effect}; {remedy}"))
+    let message =
+        format!("provider `{name}` has no price for {what}, so its machines {effect}; {remedy}");
+    Some(MissingPrice { has_upper_bound, message })
 }
 
 fn ssh_key_warning(pool: &PoolSpec, spec: &ProviderSpec) -> Option<String> {

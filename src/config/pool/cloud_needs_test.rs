@@ -1,4 +1,4 @@
-use crate::parse;
+use crate::{parse, unenforceable_budget};
 
 fn warnings(provider: &str, pool: &str) -> Vec<String> {
     let text = format!(
@@ -57,6 +57,29 @@ fn config_warns_if_a_pool_has_a_cost_budget_but_its_instance_type_has_no_price()
     check(spot, "market: spot, on_demand_base: 1", pool, Some("add p5.48xlarge to"));
     let host = "type: static, hosts: [{address: h, instance_type: h100-8x}]";
     check(host, "", pool, Some("no price for host h"));
+}
+
+#[test]
+fn cost_budget_that_holds_is_unenforceable_if_any_machine_would_not_count() {
+    let priced = "type: aws, prices: {p5.48xlarge: 55}";
+    let spot = "type: aws, prices: {p5.48xlarge: {spot: 20}}";
+    for (provider, entries, then, expected) in [
+        ("type: aws", "{name: c}", "hold", 1),
+        ("type: aws", "{name: c}", "tell", 0),
+        ("type: fake", "{name: c}", "hold", 0),
+        ("type: static, hosts: [{address: h, instance_type: h100-8x}]", "{name: c}", "hold", 1),
+        (priced, "{name: c, market: spot}", "hold", 0),
+        (priced, "{name: c}, {name: c, instance_type: h200-8x}", "hold", 1),
+        (spot, "{name: c, market: spot}", "hold", 0),
+        (spot, "{name: c, market: spot, on_demand_base: 1}", "hold", 1),
+    ] {
+        let text = format!(
+            "providers: {{c: {{{provider}}}}}\npools: {{p: {{providers: [{entries}], max_nodes: 2, \
+             instance_type: h100-8x, budget: {{dollars_a_month: 5, then: {then}}}}}}}"
+        );
+        let fleet = parse(&text, "navarch.yaml").unwrap().fleet;
+        assert_eq!(unenforceable_budget(&fleet, &fleet.pools[0]).len(), expected, "{text}");
+    }
 }
 
 #[test]

@@ -3,7 +3,7 @@
 pub(crate) mod autoscaling;
 pub(crate) mod boot_files;
 mod bootstrap;
-mod cloud_needs;
+pub(crate) mod cloud_needs;
 pub(crate) mod external;
 #[cfg(test)]
 mod external_test;
@@ -115,7 +115,7 @@ keys! {
         autoscaling: autoscaling::key();
         /// The autoscaler's inputs.
         metrics: METRICS.optional() => metrics;
-        /// Repairs and checks. Default: `defaults.health`.
+        /// Repairs and checks. Default: `defaults.health`, key by key.
         health: HEALTH.nested().read(health::read);
         include: BOOTSTRAP.optional_keys() => bootstrap;
         /// `agent` is a cloud-config that starts the agent. Default: `agent` on clouds.
@@ -135,7 +135,7 @@ keys! {
         /// The URL that machines install the agent from. Default: a replica's binary.
         agent_package: text().valid(check_url) => agent_package;
         /// The pool's scheduler. Default: `server.notifier`.
-        notifier: NOTIFIER.optional().then(scheduler::reject_health_url) => notifier;
+        notifier: NOTIFIER.optional().then(scheduler::check_of_pool) => notifier;
         /// The jobs that belong to this pool.
         workload: WORKLOAD.optional() => workload;
         /// Standby machines beyond the target. They count toward `max_nodes`. Default: 0.
@@ -170,14 +170,13 @@ keys! {
         /// The key for `setup_commands`.
         ssh_private_key_path: text() => bootstrap.ssh_private_key_path;
         /// Repairs and checks.
-        health: HEALTH.nested().then(|block, key, pool| pool.auto_replace |= !block.has(key))
-            => health;
+        health: HEALTH.nested() => health;
     }
 }
 
 /// Reads the `pools` block and returns the pools sorted by name.
 pub(crate) fn read(file: &Section<'_>, providers: &Providers) -> Vec<PoolSpec> {
-    let mut defaults = Defaults::default();
+    let mut defaults = Defaults { health: health::built_in(), ..Defaults::default() };
     POOL_DEFAULTS.read_under(file, "defaults", &mut defaults);
     let Some(block) = file.free_section("pools") else { return Vec::new() };
     let mut pools = Vec::new();
@@ -190,10 +189,7 @@ pub(crate) fn read(file: &Section<'_>, providers: &Providers) -> Vec<PoolSpec> {
 }
 
 fn read_one(section: &Section<'_>, name: &str, known: &Providers, defaults: &Defaults) -> PoolSpec {
-    let inherited = PoolSpec {
-        name: name.to_owned(),
-        ..if section.has("health") { PoolSpec::default() } else { defaults.health.clone() }
-    };
+    let inherited = PoolSpec { name: name.to_owned(), ..defaults.health.clone() };
     if section.has("external") {
         return external::read(section, inherited);
     }
@@ -246,24 +242,28 @@ fn delivery(section: &Section<'_>, key: &str) -> Option<String> {
     Some(value)
 }
 
-/// Warns that a pool that scales on utilization cannot scale up from zero, because an empty pool
-/// reports no utilization.
+/// Warns that a pool that scales only on utilization cannot launch its first machine, because an empty
+/// pool reports no utilization.
 fn warn_if_stuck_at_zero(
     section: &Section<'_>,
     autoscaling: Option<&Autoscaling>,
     metrics: Option<&PoolMetricsSpec>,
 ) {
-    let by_utilization = matches!(
-        autoscaling.and_then(|autoscaling| autoscaling.strategy.as_ref()),
-        Some(Strategy::Reactive(_))
-    );
     let prometheus = metrics.and_then(|metrics| metrics.prometheus.as_ref());
     let has_query = prometheus.is_some_and(|spec| !spec.utilization_query.is_empty());
-    if by_utilization && !has_query {
-        let message = "is 0, but an empty pool reports no utilization, so a utilization-based strategy \
-             cannot scale it up; only `navarch pool report` or `navarch pool scale` can launch \
-             the first machine";
+    if autoscaling.is_some_and(has_only_utilization) && !has_query {
+        let message = "is 0, but an empty pool reports no utilization, so only `navarch pool scale` \
+                       or `navarch pool report` can launch the first machine";
         section.warning("min_nodes", message);
+    }
+}
+
+fn has_only_utilization(autoscaling: &Autoscaling) -> bool {
+    match &autoscaling.strategy {
+        Some(Strategy::Reactive(_)) => true,
+        Some(Strategy::Predictive(one)) => one.fallback.as_deref().is_none_or(has_only_utilization),
+        Some(Strategy::Composite(one)) => one.autoscalers.iter().all(has_only_utilization),
+        Some(Strategy::Demand(_) | Strategy::Queue(_) | Strategy::Scheduled(_)) | None => false,
     }
 }
 

@@ -35,7 +35,7 @@ pub(crate) fn read_of_pool(section: &Section<'_>, key: &str, pool: &mut PoolSpec
     let has_any = |keys: Vec<&str>| keys.iter().any(|key| block.has(key));
     pool.notifier = has_any(NOTIFIER.names()).then(|| NOTIFIER.read(&block));
     pool.workload = has_any(WORKLOAD.names()).then(|| WORKLOAD.read(&block));
-    reject_health_url(section, key, &mut pool.notifier);
+    check_of_pool(section, key, &mut pool.notifier);
 }
 
 /// Opens a `scheduler` block, whose name suggests that `scheduler: slurm` would do.
@@ -55,7 +55,17 @@ fn reject_older_name(section: &Section<'_>, older: &str) {
     }
 }
 
-pub(crate) fn reject_health_url(pool: &Section<'_>, key: &str, spec: &mut Option<NotifierSpec>) {
+/// Checks a pool's own connection under `key`. Only a block with a `type` replaces the server's
+/// connection, because the default, `noop`, would let drains disregard the pool's jobs.
+pub(crate) fn check_of_pool(pool: &Section<'_>, key: &str, spec: &mut Option<NotifierSpec>) {
+    let Some(block) = spec.as_ref().and_then(|_| pool.free_section(key)) else { return };
+    if !NOTIFIER.names().iter().any(|key| block.has(key)) {
+        *spec = None;
+    } else if !block.has("type") {
+        let message = "missing; a pool's connection replaces that of `server` as a whole, so write \
+                       its `type` and all of its settings";
+        block.problem("type", message);
+    }
     if spec.as_ref().is_some_and(|spec| !spec.health_url.is_empty()) {
         pool.problem(key, format!("`health_url` applies to all nodes; set it in `server.{key}`"));
     }
@@ -81,6 +91,7 @@ mod tests {
             (pool(&scheduler), pool(&notifier)),
             (pool("scheduler: {partition: a}"), pool("workload: {partition: a}")),
             (pool("scheduler: {}"), pool("")),
+            (pool("notifier: {}"), pool("")),
             (
                 pool(&format!("scheduler: {{{SLURM}, fatal_deadline: off}}")),
                 pool(&format!("{notifier}, workload: {{fatal_deadline: off}}")),
@@ -101,6 +112,8 @@ mod tests {
             (pool("scheduler: {gang_timeout: 0s}"), "such as `30s`, or `never`"),
             (pool("scheduler: slurm"), "such as `{type: kubernetes}`"),
             (pool("scheduler: {partiton: a}"), "did you mean `partition`?"),
+            (pool("scheduler: {kubernetes: {status_taint: true}}"), "scheduler.type: missing"),
+            (pool("notifier: {webhook: {timeout: 5s}}"), "notifier.type: missing"),
             (pool("scheduler: {type: slurm}"), "pools.p.scheduler.slurm: missing"),
             (pool("scheduler: {webhook: {health_url: 'http://h'}}"), "in `server.scheduler`"),
         ] {
