@@ -44,6 +44,22 @@ impl Capacity<'_> {
         }
     }
 
+    /// Returns the pool as it would be under the same load once it has reached `target`.
+    pub(super) fn resized(self, target: u32) -> PoolView {
+        let mut resized = PoolView {
+            target,
+            size: target,
+            healthy: self.at(target),
+            booting: 0,
+            utilization: self.0.utilization.map(|percent| self.utilization_at(target, percent)),
+            ..self.0.clone()
+        };
+        for sample in &mut resized.history {
+            sample.utilization = self.utilization_at(target, sample.utilization);
+        }
+        resized
+    }
+
     /// Returns whether the load may be any amount higher than the utilization shows, so that no
     /// arriving machine is known to be needless.
     pub(super) fn is_saturated(self) -> bool {

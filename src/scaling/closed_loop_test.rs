@@ -191,6 +191,20 @@ fn steady_load_settles() {
 }
 
 #[test]
+fn average_grows_a_saturated_pool_until_it_serves_its_work_and_then_settles() {
+    for other in [reactive(100.0, 20.0), predictive(true, None), scheduled(0, 2, None)] {
+        for seed in 0..SEEDS {
+            let strategy = composite("avg", &[reactive(80.0, 20.0), other.clone()]);
+            let mut pool = Pool::new(&strategy, seed, 2);
+            pool.serve(800, 12 * HOUR);
+            let mut targets = pool.serve(800, 4 * HOUR);
+            targets.dedup();
+            assert!(matches!(targets[..], [9..=13]), "seed {seed}, {other:?}: {targets:?}");
+        }
+    }
+}
+
+#[test]
 fn one_need_is_met_once() {
     for_each_strategy_and_seed(|strategy, seed| {
         let most = Pool::new(strategy, seed, 10).serve(850, 3 * HOUR).into_iter().max();

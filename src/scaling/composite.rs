@@ -1,11 +1,13 @@
-use navarch_proto::fleet::Composite;
+use navarch_proto::fleet::{Composite, autoscaling::Strategy};
 
 use super::{
+    capacity::Capacity,
     decision::{Cause, Decision},
+    reactive,
     view::{Limits, PoolView},
 };
 
-/// Returns the maximum, minimum or average (rounded down) of the member strategies' targets.
+/// Returns the maximum, minimum or average of the member strategies' targets.
 ///
 /// A member without data has no vote. It may be the one that needs the machines, so only a minimum
 /// lowers the target meanwhile. The members' limits are combined like their targets, so that a
@@ -15,10 +17,9 @@ pub(super) fn decide(composite: &Composite, view: &PoolView) -> Decision {
         mode @ ("min" | "avg") => mode,
         _ => "max",
     };
-    let members: Vec<_> =
-        composite.autoscalers.iter().map(|one| super::decide(one, view)).collect();
+    let members = members(composite, view);
     let of_members = |value: &dyn Fn(&Decision) -> u32| {
-        combine(mode, members.iter().map(value)).map(|nodes| view.limits.clamp(nodes))
+        combine(mode, members.iter().map(value), u32::MAX).map(|nodes| view.limits.clamp(nodes))
     };
     let limits = of_members(&|one| one.limits.min).zip(of_members(&|one| one.limits.max));
     let limits = limits.map_or(view.limits, |(min, max)| Limits { min, max });
@@ -26,11 +27,14 @@ pub(super) fn decide(composite: &Composite, view: &PoolView) -> Decision {
     let (votes, without_data): (Vec<_>, Vec<_>) =
         members.iter().partition(|vote| vote.cause != Cause::NoData);
     let missing = without_data.iter().map(|one| one.missing()).collect::<Vec<_>>().join("; ");
-    let Some(wanted) = combine(mode, votes.iter().map(|vote| vote.target)) else {
+    let Some(mut wanted) = combine(mode, votes.iter().map(|vote| vote.target), view.target) else {
         let count = members.len();
         let missing = format!("none of the {count} scaling strategies has data [{missing}]");
         return Decision::no_data(inner, &missing);
     };
+    if mode == "avg" {
+        wanted = adjusted_average(composite, view, &members, wanted);
+    }
     if mode != "min" && wanted < view.target && !without_data.is_empty() {
         return Decision::no_data(inner, &missing);
     }
@@ -44,7 +48,8 @@ pub(super) fn decide(composite: &Composite, view: &PoolView) -> Decision {
         true => vote.limits.clamp(view.target),
         false => vote.target,
     };
-    let urgent = limits.clamp(combine(mode, votes.iter().map(without_load)).unwrap_or(wanted));
+    let urgent = combine(mode, votes.iter().map(without_load), view.target);
+    let urgent = limits.clamp(urgent.unwrap_or(wanted));
     let decision = Decision::demand(inner, wanted, &metrics);
     if urgent > limits.clamp(view.target) && votes.iter().any(|vote| vote.cause == Cause::Repair) {
         return Decision { cause: Cause::Repair, ..Decision::demand(inner, urgent, &metrics) };
@@ -55,12 +60,61 @@ pub(super) fn decide(composite: &Composite, view: &PoolView) -> Decision {
     }
 }
 
-fn combine(mode: &str, values: impl ExactSizeIterator<Item = u32>) -> Option<u32> {
+/// Returns each member's decision.
+fn members(composite: &Composite, view: &PoolView) -> Vec<Decision> {
+    let has_queue = composite.autoscalers.iter().any(|member| {
+        matches!(member.strategy, Some(Strategy::Queue(_) | Strategy::Demand(_)))
+            && super::decide(member, view).cause != Cause::NoData
+    });
+    let decisions = composite.autoscalers.iter().map(|member| match &member.strategy {
+        Some(Strategy::Reactive(spec)) => reactive::decide_beside(spec, view, has_queue),
+        _ => super::decide(member, view),
+    });
+    decisions.collect()
+}
+
+/// Keeps an average from stalling or oscillating. A saturated pool grows if any member asks for it,
+/// because that member cannot know how many machines are missing. A pool shrinks only to a size from
+/// which it would not grow again under a slightly higher load, and not to zero against a member.
+fn adjusted_average(
+    composite: &Composite,
+    view: &PoolView,
+    votes: &[Decision],
+    average: u32,
+) -> u32 {
+    if is_starved(view, votes) {
+        return average.max(view.target + 1);
+    }
+    let is_stable = |target: &u32| {
+        let mut smaller = Capacity(view).resized(*target);
+        let samples = smaller.history.iter_mut().map(|sample| &mut sample.utilization);
+        for utilization in samples.chain(&mut smaller.utilization) {
+            *utilization *= 1.0 + reactive::MARGIN / 100.0;
+        }
+        let votes = members(composite, &smaller);
+        let next = combine("avg", votes.iter().map(|vote| vote.target), *target);
+        next <= Some(*target) && !is_starved(&smaller, &votes)
+    };
+    let wants_one = votes.iter().any(|vote| vote.target > 0 && vote.cause != Cause::NoData);
+    let fewest = average.max(wants_one.into());
+    (fewest..view.target).find(is_stable).unwrap_or(fewest.max(view.target))
+}
+
+/// Returns whether the pool is saturated, and a member asks for more machines.
+fn is_starved(view: &PoolView, votes: &[Decision]) -> bool {
+    Capacity(view).is_saturated() && votes.iter().any(|vote| vote.target > view.target)
+}
+
+/// Combines numbers of nodes. An average is rounded away from `present`, so that it follows a single
+/// member's step of one node in either direction.
+fn combine(mode: &str, values: impl ExactSizeIterator<Item = u32>, present: u32) -> Option<u32> {
     match mode {
         "min" => values.min(),
         "avg" => {
             let count = u64::try_from(values.len()).ok()?;
-            u32::try_from(values.map(u64::from).sum::<u64>().checked_div(count)?).ok()
+            let sum = values.map(u64::from).sum::<u64>();
+            let down = u32::try_from(sum.checked_div(count)?).ok()?;
+            Some(down + u32::from(down >= present && sum % count > 0))
         }
         _ => values.max(),
     }
@@ -101,7 +155,7 @@ mod tests {
         for (mode, depth, utilization, expected, cause) in [
             ("max", Some(60), Some(90.0), 12, Cause::Demand), // The member strategies recommend 6, 12 and 5 nodes.
             ("min", Some(60), Some(90.0), 5, Cause::Demand),
-            ("avg", Some(60), Some(90.0), 7, Cause::Demand), // The average of the three targets, 23 / 3, rounds down to 7.
+            ("avg", Some(60), Some(90.0), 8, Cause::Demand), // The average of the three targets, 23 / 3, rounds away from 4.
             ("", Some(60), Some(90.0), 12, Cause::Demand),
             ("max", None, Some(90.0), 5, Cause::Demand),
             ("min", Some(60), None, 6, Cause::Demand),
@@ -120,6 +174,45 @@ mod tests {
         }
         let none = decide(&Composite::default(), &view(Some(1), Some(1.0)));
         assert_eq!((none.target, none.cause), (4, Cause::NoData));
+    }
+
+    #[test]
+    fn average_follows_a_single_step_unless_it_would_be_taken_back() {
+        for (depth, utilization, expected) in [
+            (4, 100.0, 5),
+            (1, 100.0, 5),
+            // Two machines would be saturated.
+            (1, 50.0, 3),
+            (4, 10.0, 3),
+            (3, 30.0, 3),
+            // Three machines would be at 93 % or at 79 %, which is too close to the threshold.
+            (3, 70.0, 4),
+            (3, 59.5, 4),
+        ] {
+            let autoscalers = vec![queue(1), reactive()];
+            let composite = Composite { mode: "avg".to_owned(), autoscalers };
+            let decision = decide(&composite, &view(Some(depth), Some(utilization)));
+            assert_eq!(decision.target, expected, "{}", decision.reason);
+        }
+    }
+
+    #[test]
+    fn reactive_member_gives_up_the_last_machine_only_if_it_is_idle_and_a_queue_is_known() {
+        for (mode, other, depth, utilization, expected) in [
+            ("max", queue(1), Some(0), 0.0, 0),
+            ("max", queue(1), Some(0), 12.5, 1),
+            ("avg", queue(1), Some(0), 0.0, 0),
+            ("avg", queue(1), Some(0), 12.5, 1),
+            ("min", queue(1), None, 0.0, 1),
+            ("min", reactive(), None, 0.0, 1),
+        ] {
+            let composite =
+                Composite { mode: mode.to_owned(), autoscalers: vec![other, reactive()] };
+            let mut view = view(depth, Some(utilization));
+            (view.target, view.size, view.healthy, view.limits.min) = (1, 1, 1, 0);
+            let decision = decide(&composite, &view);
+            assert_eq!(decision.target, expected, "{}", decision.reason);
+        }
     }
 
     #[test]

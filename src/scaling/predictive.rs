@@ -67,7 +67,8 @@ pub(super) fn decide(predictive: &Predictive, view: &PoolView) -> Decision {
         && !capacity.is_saturated();
     if predictive.scale_down && may_shrink && view.healthy > 0 && enough < decision.target {
         let accepts = |target: &u32| {
-            fallback.is_none_or(|one| super::decide(one, &resized(view, *target)).target <= *target)
+            fallback
+                .is_none_or(|one| super::decide(one, &capacity.resized(*target)).target <= *target)
         };
         let wanted = (enough..decision.target).find(accepts).unwrap_or(decision.target);
         let metrics = format!("{metrics}; the highest recent or expected value is {peak:.1} %");
@@ -77,7 +78,7 @@ pub(super) fn decide(predictive: &Predictive, view: &PoolView) -> Decision {
 }
 
 /// Returns the fallback strategy's decision, which may not remove machines that the forecast has
-/// `needed`, because the forecast would add them again. It may remove the last one.
+/// `needed`, because the forecast would add them again. Whether the last one goes is its decision.
 fn with_fallback(fallback: &Autoscaling, view: &PoolView, needed: u32, metrics: &str) -> Decision {
     let decision = super::decide(fallback, view);
     let kept = needed.min(view.target);
@@ -98,23 +99,6 @@ fn without_forecast(fallback: Option<&Autoscaling>, view: &PoolView, missing: &s
         true => decision,
         false => Decision { reason: format!("{missing}; {}", decision.reason), ..decision },
     }
-}
-
-/// Returns the pool as it would be under the same load once it has reached `target`.
-fn resized(view: &PoolView, target: u32) -> PoolView {
-    let capacity = Capacity(view);
-    let mut resized = PoolView {
-        target,
-        size: target,
-        healthy: capacity.at(target),
-        booting: 0,
-        utilization: view.utilization.map(|percent| capacity.utilization_at(target, percent)),
-        ..view.clone()
-    };
-    for sample in &mut resized.history {
-        sample.utilization = capacity.utilization_at(target, sample.utilization);
-    }
-    resized
 }
 
 #[cfg(test)]

@@ -11,13 +11,21 @@ const STEP: u32 = 1;
 
 /// How far below `scale_up_at` the utilization must stay after a removal, in percentage points, so
 /// that noise does not add the machine again. Thresholds that are close together get less.
-const MARGIN: f64 = 5.0;
+pub(super) const MARGIN: f64 = 5.0;
 
 /// Adds one node if the pool's [`Capacity`] leaves the utilization above `scale_up_at`, and removes
 /// one below `scale_down_at`, unless the others would then be too busy. Exactly at a threshold, the
 /// target is kept. A target outside the limits is clamped immediately. One node is also added while
 /// too few nodes are healthy, unless booting machines or replacements cover the gap.
+///
+/// The last machine goes only if it has no load, and a metric exists that can bring it back.
 pub(super) fn decide(reactive: &Reactive, view: &PoolView) -> Decision {
+    decide_beside(reactive, view, false)
+}
+
+/// Like [`decide`], for a member of a composite. `has_queue` is whether another member follows the
+/// pool's jobs, and can therefore grow an empty pool.
+pub(super) fn decide_beside(reactive: &Reactive, view: &PoolView, has_queue: bool) -> Decision {
     let held = Decision::within_limits(view);
     if held.cause == Cause::Limits {
         return held;
@@ -48,6 +56,12 @@ pub(super) fn decide(reactive: &Reactive, view: &PoolView) -> Decision {
         return Decision::demand(view, view.target, &metrics);
     }
     let fewer = view.target.saturating_sub(STEP);
+    let can_regrow = has_queue || view.origins.has_outside_utilization();
+    if view.limits.clamp(fewer) == 0 && view.target > 0 && (utilization > 0.0 || !can_regrow) {
+        let why = if can_regrow { "it has work" } else { "an empty pool reports no utilization" };
+        let metrics = format!("{metrics}, but the last machine stays, because {why}");
+        return Decision::demand(view, view.target, &metrics);
+    }
     let after = capacity.utilization_at(fewer, utilization);
     if after > up - MARGIN.min((up - down) / 4.0) && fewer >= view.limits.min.max(1) {
         let metrics = format!("{metrics}, but would be {after:.1} % with one node fewer");
@@ -161,6 +175,24 @@ mod tests {
         let mut full = view(8, Some(50.0));
         full.healthy = 0;
         assert_eq!(decide(&REACTIVE, &full).target, 8);
+    }
+
+    #[test]
+    fn last_machine_goes_only_if_it_is_idle_and_its_metric_outlives_it() {
+        for (source, utilization, expected) in [
+            ("heartbeats", 12.5, 1),
+            ("heartbeats", 0.0, 1),
+            ("pushed", 12.5, 1),
+            ("prometheus", 12.5, 1),
+            ("pushed", 0.0, 0),
+            ("prometheus", 0.0, 0),
+            ("x-own", 0.0, 0),
+        ] {
+            let mut view = view(1, Some(utilization));
+            (view.limits.min, view.origins.utilization) = (0, format!("{source} 3 s ago"));
+            let decision = decide(&REACTIVE, &view);
+            assert_eq!(decision.target, expected, "{}", decision.reason);
+        }
     }
 
     #[test]

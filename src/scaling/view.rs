@@ -44,6 +44,15 @@ pub struct Origins {
     pub queue_depth: String,
 }
 
+impl Origins {
+    /// Returns whether the utilization comes from a source that can outlive the pool's machines. The
+    /// note on a metric that has a value begins with the name of its source.
+    pub(super) fn has_outside_utilization(&self) -> bool {
+        let source = self.utilization.split(' ').next().unwrap_or_default();
+        ["pushed", "prometheus"].contains(&source) || source.starts_with("x-")
+    }
+}
+
 /// Appends the source to a metric's text, as in `queue depth 70 (pushed 12 s ago)`.
 pub(super) fn with_origin(metric: &str, origin: &str) -> String {
     match origin.is_empty() {

@@ -5,8 +5,9 @@ use std::sync::Arc;
 use futures::FutureExt as _;
 use navarch_fleet::FleetState;
 use navarch_proto::fleet::{
-    Autoscaling, Composite, CordonNode, DrainNode, PoolSpec, Predictive, Queue, RecordPoolMetrics,
-    autoscaling::Strategy, proposal::Kind,
+    Autoscaling, Composite, CordonNode, DrainNode, PoolMetricsSpec, PoolSpec, Predictive,
+    PrometheusSpec, Queue, Reactive, RecordPoolMetrics, ScalePool, autoscaling::Strategy,
+    proposal::Kind,
 };
 use navarch_scaling::{
     Autoscalers, Needs, Sample,
@@ -219,6 +220,32 @@ async fn pool_whose_metrics_are_missing_is_a_problem_unless_it_has_nothing_to_me
     world.advance(60).await;
     assert_eq!(problems(&world), ["no-metrics/a"]);
     assert_eq!(problems(&TestFleet::new(vec![predictive(3)])), [""; 0]);
+    let prometheus = PrometheusSpec { utilization_query: "load".to_owned(), ..Default::default() };
+    let metrics =
+        Some(PoolMetricsSpec { prometheus: Some(prometheus), order: vec!["pushed".into()] });
+    let empty = TestFleet::new(vec![PoolSpec { metrics, ..predictive(3) }]);
+    assert_eq!(problems(&empty), ["no-metrics/a"], "nothing else would grow the pool");
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn reactive_pool_keeps_its_last_machine_unless_a_pushed_utilization_is_zero() {
+    let reactive = Strategy::Reactive(Reactive { scale_up_at: 80.0, scale_down_at: 20.0 });
+    let world = TestFleet::new(vec![PoolSpec { cooldown_ms: 0, ..scaled(reactive, 0, 4) }]);
+    world.accept(Kind::ScalePool(ScalePool { pool: "a".into(), target: 1, ..Default::default() }));
+    world.running("i1", "a");
+    for utilization in [12.5, 0.0] {
+        world.advance(5).await;
+        world.heartbeat("m-i1", utilization);
+        let (target, reason) = pass(&world);
+        assert!(target == 1 && reason.contains("the last machine stays"), "{reason}");
+    }
+    let (pool, utilization) = ("a".to_owned(), Some(0.0));
+    world.accept(Kind::RecordPoolMetrics(RecordPoolMetrics {
+        pool,
+        utilization,
+        ..Default::default()
+    }));
+    assert_eq!(pass(&world).0, 0);
 }
 
 #[tokio::test(flavor = "current_thread")]

@@ -17,10 +17,13 @@ impl MissingMetrics {
     fn problem(&self, fleet: &FleetState, spec: &PoolSpec) -> Option<Problem> {
         let (name, needs) = (spec.name.as_str(), self.0.needs(spec));
         let pool = fleet.pool(name).filter(|_| !spec.retiring && !fleet.is_paused(name))?;
-        // A pool without machines has no utilization, and a silent scheduler is a problem of its own.
+        let prometheus = spec.metrics.as_ref().and_then(|metrics| metrics.prometheus.as_ref());
+        let has_query = prometheus.is_some_and(|one| !one.utilization_query.is_empty());
+        // A pool without machines has no utilization of its own, and a silent scheduler is a separate
+        // problem.
         let is_expected = needs.queue_depth
             || needs.pending_jobs
-            || (needs.utilization && fleet.pool_counts(name).running > 0);
+            || (needs.utilization && (has_query || fleet.pool_counts(name).running > 0));
         let is_missing = pool.decision.as_ref()?.cause == Cause::NoData.as_str();
         (is_expected && is_missing).then(|| {
             let text = format!("pool {name} cannot follow its load: {}", pool.reason);
