@@ -127,6 +127,20 @@ pools:
     }
 }
 
+#[test]
+fn config_validate_refuses_a_cost_budget_that_holds_without_a_price() {
+    let directory = tempfile::tempdir().unwrap();
+    let file = directory.path().join("fleet.yaml");
+    let text = "
+providers: {c: {type: aws, region: us-east-1}}
+pools: {p: {provider: c, instance_type: l4-1x, max_nodes: 2, budget: {dollars_a_month: 9, then: hold}}}
+";
+    fs::write(&file, text).unwrap();
+    let checked = run(&["config", "validate", file.to_str().unwrap()]);
+    let printed = text_of(&checked);
+    assert!(checked.status.code() == Some(2) && printed.contains("needs a price"), "{printed}");
+}
+
 fn text_of(output: &Output) -> String {
     text(&[output.stdout.clone(), output.stderr.clone()].concat())
 }

@@ -35,8 +35,8 @@ pub(crate) struct ChangeOptions {
     #[arg(long)]
     dry_run: bool,
     /// Remove pools and providers that are missing from the file even if they have instances; the
-    /// instances are drained and terminated first. Also allow changes after which a provider may no
-    /// longer find its machines
+    /// instances are drained and terminated first. Also allow changes that remove busy machines, or
+    /// after which a provider may no longer find its machines
     #[arg(long)]
     force: bool,
 }

@@ -137,6 +137,7 @@ impl ConfigCommand {
             Self::Validate { file, online } => (file, online),
         };
         let (_, config, _) = file.load()?;
+        check_budgets(&config)?;
         apply::warn(&config);
         let mut extra_warnings = missing_files(&config.replica);
         extra_warnings.extend(policy(&config)?.warning());
@@ -159,6 +160,17 @@ impl ConfigCommand {
         let value = json!({ "file": name, "valid": true, "pools": pools, "providers": providers, "warnings": warnings });
         invocation.printer.result(&text, &name, &value)
     }
+}
+
+/// Refuses the cost budgets that `apply` would refuse.
+fn check_budgets(Config { fleet, .. }: &Config) -> Result<(), Failure> {
+    let pools = fleet.pools.iter();
+    let problems: Vec<_> =
+        pools.flat_map(|pool| navarch_config::unenforceable_budget(fleet, pool)).collect();
+    if problems.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::usage(problems.join(". Also, ")))
 }
 
 fn policy(config: &Config) -> Result<Policy, Failure> {

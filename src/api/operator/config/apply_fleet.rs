@@ -1,7 +1,7 @@
 use std::collections::BTreeSet;
 
 use bytes::Bytes;
-use navarch_config::configured;
+use navarch_config::{configured, unenforceable_budget};
 use navarch_fleet::{Feature, FleetState, LIFECYCLE_LEVEL};
 use navarch_health::Policy;
 use navarch_proto::{
@@ -19,7 +19,7 @@ use super::{
     get_config::revision,
     moved_providers,
     observe_mode::{cordon_changes, pending_terminations, released_operations},
-    pool_operator,
+    pool_operator, shrinking_pools,
 };
 use crate::call::{Answer, Call};
 
@@ -75,6 +75,7 @@ async fn attempt(
         pool_operator::check(&present, &wanted)?;
     }
     config_access::require_admin_for_new_destinations(call, &present, &wanted)?;
+    check_budgets(&present, &wanted)?;
     warnings.extend(moved_providers::check(fleet, &wanted, request.force)?);
     if request.dry_run && !request.force {
         warnings.extend(fleet.changed_clouds(&wanted));
@@ -96,7 +97,7 @@ async fn attempt(
     };
     message.changes.extend(pending_terminations(fleet, &next));
     message.notes.extend(cordon_changes(&fleet.within(&scope), &next));
-    message.notes.extend(wanted.pools.iter().filter_map(|pool| describe_shrink(fleet, pool)));
+    message.notes.extend(shrinking_pools::check(&call.api, fleet, &next, request)?);
     message.notes.extend(describe_new_checks(fleet, &wanted));
     message.drift.retain(|one| scope.has(&one.pool));
     message.released_operations.retain(|one| scope.has(&one.pool));
@@ -204,6 +205,23 @@ fn check_policy(wanted: &mut FleetSpec, level: u32) -> Result<Option<String>, St
     Ok(policy.warning())
 }
 
+/// Refuses a cost budget that could not stop its pool's growth. One that is already stored passes, so
+/// that it does not block unrelated changes.
+fn check_budgets(present: &FleetSpec, wanted: &FleetSpec) -> Result<(), Status> {
+    let mut problems = Vec::new();
+    for pool in wanted.pools.iter().filter(|pool| pool.budget.is_some()) {
+        let old =
+            present.pools.iter().find(|old| old.name == pool.name && old.budget == pool.budget);
+        let known = old.map(|old| unenforceable_budget(present, old)).unwrap_or_default();
+        let found = unenforceable_budget(wanted, pool);
+        problems.extend(found.into_iter().filter(|problem| !known.contains(problem)));
+    }
+    if problems.is_empty() {
+        return Ok(());
+    }
+    Err(Status::invalid_argument(problems.join(". Also, ")))
+}
+
 /// Describes a new pool's size. Adds its cost if the price at its first provider is known from the
 /// configuration or from a running machine.
 pub(crate) fn describe_new_pool(fleet: &FleetState, wanted: &FleetSpec, pool: &PoolSpec) -> String {
@@ -238,14 +256,6 @@ pub(crate) fn describe_new_pool(fleet: &FleetState, wanted: &FleetSpec, pool: &P
     format!("new pool {name}: {min_nodes} to {max_nodes} machines of type {instance_type}; {cost}")
 }
 
-fn describe_shrink(fleet: &FleetState, pool: &PoolSpec) -> Option<String> {
-    let PoolSpec { name, max_nodes, .. } = pool;
-    let machines = fleet.pool_counts(name).occupancy();
-    (*max_nodes < fleet.pool_spec(name)?.max_nodes && *max_nodes < machines).then(|| {
-        format!("pool {name} must scale down from {machines} to its new max_nodes of {max_nodes}")
-    })
-}
-
 /// Describes what happens to the machines of a removed pool or provider, as a suffix for its line
 /// in the diff.
 fn left(fleet: &FleetState, block: &str, name: &str, force: bool) -> String {
@@ -273,7 +283,37 @@ mod tests {
     use navarch_store::testing::{TestGroup, raise_level_to};
 
     use super::*;
-    use crate::{auth::principal::Principal, local::LocalApi};
+    use crate::{
+        auth::principal::Principal, local::LocalApi, operator::instance::held_machines_test::apply,
+    };
+
+    #[tokio::test(flavor = "current_thread")]
+    async fn cost_budget_that_holds_without_a_price_is_refused_unless_it_is_already_stored() {
+        let (store, _) = TestGroup::new().leading(1);
+        let (spawner, rng) = (SystemSpawner::current(), SharedRng::seeded(1));
+        let api = LocalApi::new(store.clone(), Arc::default(), spawner, rng);
+        let file = |prices: &str, dollars: u32, max_nodes: u32| {
+            format!(
+                "providers: {{c: {{type: aws, region: r, prices: {{{prices}}}}}}}\n\
+                 pools: {{a: {{provider: c, instance_type: t, max_nodes: {max_nodes}, \
+                 budget: {{dollars_a_month: {dollars}, then: hold}}}}}}"
+            )
+        };
+        let refusal = async |yaml: String| {
+            let request =
+                ApplyFleetRequest { yaml, dry_run: true, force: true, ..Default::default() };
+            apply_fleet(api.call(Principal::Operator), request).await.err()
+        };
+        let keep = |yaml: String| apply(&store, navarch_config::parse_fleet(&yaml, "").unwrap());
+        let status = refusal(file("", 5, 2)).await.unwrap();
+        assert!(status.message().contains("add t to the provider's `prices`"), "{status}");
+        keep(file("t: 1", 5, 2));
+        assert!(refusal(file("", 5, 2)).await.is_some(), "the price is removed");
+        keep(file("", 5, 2));
+        assert!(refusal(file("", 5, 3)).await.is_none());
+        assert!(refusal(file("", 6, 2)).await.is_some());
+        assert!(refusal(file("t: 1", 6, 2)).await.is_none());
+    }
 
     #[tokio::test(flavor = "current_thread")]
     async fn dry_run_refuses_keys_above_the_groups_feature_level() {

@@ -7,3 +7,4 @@ pub(super) mod get_config;
 pub(super) mod moved_providers;
 pub(super) mod observe_mode;
 mod pool_operator;
+mod shrinking_pools;

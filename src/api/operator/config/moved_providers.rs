@@ -36,6 +36,7 @@ fn find(fleet: &FleetState, wanted: &FleetSpec) -> Vec<HiddenMachines> {
         match &*after.r#type {
             "aws" => dropped_region(fleet, before, after),
             "kubernetes" => changed_namespace(fleet, before, after),
+            "static" => dropped_host(fleet, before, after),
             _ => None,
         }
     });
@@ -97,6 +98,29 @@ fn changed_namespace(
     })
 }
 
+/// Only the hosts record which machine they run, so any removed host may have one.
+fn dropped_host(
+    fleet: &FleetState,
+    before: &ProviderSpec,
+    after: &ProviderSpec,
+) -> Option<HiddenMachines> {
+    let dropped = before.hosts.iter().filter(|host| !host.out_of_service).find(|host| {
+        after
+            .hosts
+            .iter()
+            .all(|kept| (&kept.address, kept.ssh_port) != (&host.address, host.ssh_port))
+    })?;
+    let (name, machines) = (&after.name, fleet.machines_at(&after.name));
+    (machines > 0).then(|| HiddenMachines {
+        problem: format!(
+            "without host {}, provider {name} may no longer find or terminate one of its machines \
+             ({machines})",
+            dropped.address
+        ),
+        remedy: "apply with --force if the host runs none of them",
+    })
+}
+
 fn option<'a>(spec: &'a ProviderSpec, key: &str) -> &'a str {
     spec.options.get(key).map_or("", String::as_str)
 }
@@ -137,6 +161,21 @@ mod tests {
         let fleet = fleet_with(provider("aws", "", &[])).view().fleet;
         let is_refused = |region| !find(&fleet, &provider("aws", region, &[])).is_empty();
         assert_eq!(["", "eu", "us"].map(is_refused), [false, false, true]);
+    }
+
+    #[test]
+    fn host_in_service_cannot_be_removed_from_a_provider_while_that_has_machines() {
+        let with_hosts = |hosts: &str| {
+            let hosts = hosts.replace('}', ", instance_type: h100-8x}");
+            let yaml = format!("providers: {{cloud: {{type: static, hosts: [{hosts}]}}}}");
+            let providers = navarch_config::parse_fleet(&yaml, "").unwrap().providers;
+            FleetSpec { providers, ..spec("") }
+        };
+        let all = "{address: a}, {address: b}, {address: c, out_of_service: true}";
+        let fleet = fleet_with(with_hosts(all)).view().fleet;
+        assert_eq!(find(&fleet, &with_hosts("{address: b}, {address: a}")), []);
+        let message = find(&fleet, &with_hosts("{address: a}")).remove(0).problem;
+        assert!(message.starts_with("without host b"), "{message}");
     }
 
     #[test]
