@@ -1,11 +1,12 @@
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 
-use navarch_fleet::{Drain, FleetState, LogTime, Node, OperationState, SchedulingState};
+use navarch_fleet::{Drain, FleetState, LogTime, Mode, Node, OperationState, SchedulingState};
 use navarch_proto::{
     api::{GetFleetStatusRequest, GetFleetStatusResponse, InstanceState},
-    fleet::RuleRemarkKind,
+    fleet::{ProviderSpec, RuleRemarkKind},
 };
 use navarch_store::{View, liveness::Liveness};
+use navarch_util::plural;
 use tonic::Status;
 
 use super::{
@@ -65,6 +66,7 @@ pub(crate) async fn get_fleet_status(
         backup: backup_status(&call.api, fleet).filter(|_| sees_all),
         superseded: fleet.superseded().unwrap_or_default(),
         cost_warnings: crate::unpriced::cost_warnings(fleet),
+        repair_warnings: repair_warnings(fleet),
         provider_warnings: if sees_all { provider_warnings(&call.api, fleet) } else { Vec::new() },
         weaknesses: if sees_all { call.api.security_warnings() } else { Vec::new() },
         duplicate_node_ids: call
@@ -84,6 +86,33 @@ pub(crate) async fn get_fleet_status(
         ..needing_attention(&call, &view, now)
     };
     Ok(Answer { message, index: view.index })
+}
+
+/// Names the pools that repair nothing, in one sentence for each reason.
+fn repair_warnings(fleet: &FleetState) -> Vec<String> {
+    let observes = |name: &str| fleet.provider_spec(name).is_some_and(ProviderSpec::observes);
+    let mut pools = BTreeMap::<_, Vec<_>>::new();
+    let specs = fleet.pools().filter_map(|pool| fleet.pool_spec(pool.name.as_str()));
+    for spec in specs.filter(|spec| !spec.retiring) {
+        let reason = match Mode::of(spec) {
+            _ if !spec.auto_replace && spec.repair.is_empty() => {
+                "`health.auto_replace: false`".to_owned()
+            }
+            mode if mode < Mode::Repair => format!("`mode: {mode}`"),
+            _ if spec.external.is_none()
+                && spec.providers.iter().all(|one| observes(&one.name)) =>
+            {
+                "providers with `mode: observe`".to_owned()
+            }
+            _ => continue,
+        };
+        pools.entry(reason).or_default().push(spec.name.as_str());
+    }
+    let sentence = |(reason, names): (String, Vec<&str>)| {
+        let noun = plural(names.len(), "pool", "pools");
+        format!("off in {noun} {} ({reason})", names.join(", "))
+    };
+    pools.into_iter().map(sentence).collect()
 }
 
 /// Describes the providers whose last call failed, if this replica leads.
@@ -202,8 +231,29 @@ fn instances_by_state(view: &View) -> HashMap<String, u32> {
 mod tests {
     use navarch_proto::fleet::{DrainNode, FinishDrain, proposal::Kind};
 
-    use super::drained_nodes;
-    use crate::operator::instance::held_machines_test::{accept, fleet};
+    use super::{drained_nodes, repair_warnings};
+    use crate::operator::instance::held_machines_test::{accept, fleet, fleet_with};
+
+    #[tokio::test(flavor = "current_thread")]
+    async fn status_names_each_pool_that_repairs_nothing() {
+        let yaml = "
+providers: {cloud: {type: fake}, watched: {type: fake, mode: observe}}
+pools:
+  a: &plain {provider: cloud, instance_type: h100-8x, min_nodes: 2, max_nodes: 2}
+  b: {<<: *plain, health: {auto_replace: false}}
+  c: {<<: *plain, health: {repair: []}}
+  d: {<<: *plain, health: {repair: [reboot]}}
+  e: {external: {}}
+  f: {<<: *plain, provider: watched}
+";
+        let store = fleet_with(navarch_config::parse_fleet(yaml, "").unwrap());
+        let expected = [
+            "off in pools b, c (`health.auto_replace: false`)",
+            "off in pool e (`mode: observe`)",
+            "off in pool f (providers with `mode: observe`)",
+        ];
+        assert_eq!(repair_warnings(&store.view().fleet), expected);
+    }
 
     #[tokio::test(flavor = "current_thread")]
     async fn node_counts_as_drained_only_after_its_drain_finishes() {

@@ -131,6 +131,7 @@ impl Overview {
         }
         for (label, warnings) in [
             ("Clocks", &self.group.clock_warnings),
+            ("Repairs", &fleet.repair_warnings),
             ("Costs", &fleet.cost_warnings),
             ("Security", &fleet.weaknesses),
         ] {
