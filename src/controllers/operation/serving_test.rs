@@ -43,7 +43,8 @@ impl Cluster {
                 Some(SlurmSpec { url: "http://slurm.example".into(), ..Default::default() });
             pool.notifier =
                 Some(NotifierSpec { r#type: "slurm".into(), slurm, ..Default::default() });
-            pool.workload = must_join.then(Workload::default);
+            pool.workload =
+                must_join.then(|| Workload { partition: "a".into(), ..Default::default() });
             change(pool);
         })
         .await;

@@ -78,8 +78,8 @@ async fn faulty_node_in_anothers_maintenance_is_not_repaired_and_becomes_a_probl
 
 #[tokio::test(flavor = "current_thread")]
 async fn unknown_taint_of_a_few_nodes_takes_them_out_of_service_and_starts_no_repair() {
-    let mut cluster =
-        Cluster::new(Vec::new(), &[], |pool| pool.workload = Some(Workload::default())).await;
+    let workload = Workload { join_timeout_ms: 1_200_000, ..Workload::default() };
+    let mut cluster = Cluster::new(Vec::new(), &[], |pool| pool.workload = Some(workload)).await;
     for number in 1..=5 {
         let keys = ["nvidia.com/gpu", "example.com/stuck"].map(str::to_owned);
         let keys = keys.into_iter().take(if number == 1 { 2 } else { 1 }).collect();

@@ -199,7 +199,7 @@ impl SchedulerView {
         not_ready: &NotReady,
         is_due: bool,
     ) -> Verdict {
-        if fleet.join_timeout_ms(node).is_none() {
+        if fleet.enforced_join_timeout_ms(node).is_none() {
             // Such a node is never repaired or terminated for this. A verdict only ends the wait
             // of a rollout.
             let is_verified = node.operation().is_some_and(|operation| {

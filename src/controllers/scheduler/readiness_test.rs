@@ -33,7 +33,7 @@ impl Fixture {
         let mut pool = PoolSpec { cooldown_ms: 0, auto_replace: false, ..pool("a", 0, 9) };
         pool.autoscaling =
             Some(Autoscaling { strategy: Some(Strategy::Demand(Demand::default())) });
-        pool.workload = Some(Workload::default());
+        pool.workload = Some(Workload { partition: "a".to_owned(), ..Workload::default() });
         change(&mut pool);
         let mut whole = spec(vec![pool]);
         let settings = whole.settings.get_or_insert_default();
@@ -124,6 +124,22 @@ async fn machine_that_does_not_join_the_workload_scheduler_in_time_counts_as_a_f
             (world.pool().failed_launches(), world.fleet.fleet().given_up_gpus().count()),
             (1, 0)
         );
+    }
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn only_a_key_that_places_a_pool_in_its_scheduler_turns_the_join_timeout_on() {
+    let none = Workload::default;
+    for (workload, expected) in [
+        (Workload { drain_deadline_ms: 60_000, ..none() }, FailureKind::Unspecified),
+        (Workload { ignores_gpu_processes: true, ..none() }, FailureKind::Unspecified),
+        (Workload { partition: "a".to_owned(), ..none() }, FailureKind::NotJoined),
+        (Workload { join_timeout_ms: TIMEOUT * 1_000, ..none() }, FailureKind::NotJoined),
+    ] {
+        let own = Some(workload.clone());
+        let mut world = Fixture::new(|pool| (pool.autoscaling, pool.workload) = (None, own));
+        world.run(2 * TIMEOUT).await;
+        assert_eq!(world.failure().0, expected, "{workload:?}");
     }
 }
 

@@ -93,6 +93,21 @@ impl FleetState {
             .then(|| self.scheduler_wait_ms(node))
     }
 
+    /// Returns the join timeout if the leader acts on it: the pool sets it, says which of the
+    /// scheduler's nodes are its own, or scales by demand. Other keys for jobs, such as a deadline,
+    /// do not show that its machines belong in the scheduler.
+    #[doc(hidden)]
+    pub fn enforced_join_timeout_ms(&self, node: &Node) -> Option<u64> {
+        let timeout_ms = self.join_timeout_ms(node)?;
+        let spec = self.instance_of(node).and_then(|one| self.pool_spec(one.pool.as_str()));
+        let spec = spec.or(self.spec_of(node))?;
+        let is_configured = spec.workload.as_ref().is_some_and(|one| {
+            one.join_timeout_ms > 0 || !one.partition.is_empty() || !one.node_labels.is_empty()
+        });
+        let must_follow = node.joined_scheduler && node.is_joining();
+        (is_configured || scales_by_demand(spec) || must_follow).then_some(timeout_ms)
+    }
+
     /// Returns how long Navarch waits for the node's scheduler to use it, in milliseconds.
     #[doc(hidden)]
     pub fn scheduler_wait_ms(&self, node: &Node) -> u64 {

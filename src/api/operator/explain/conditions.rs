@@ -60,7 +60,7 @@ fn held_by(conditions: &[NodeHold]) -> Option<String> {
 /// Describes a node that its workload scheduler cannot use, when no stored fault covers the
 /// problem.
 pub(super) fn not_ready(fleet: &FleetState, node: &Node, now: LogTime) -> Option<String> {
-    let (not_ready, timeout_ms) = (node.unusable()?, fleet.join_timeout_ms(node));
+    let (not_ready, timeout_ms) = (node.unusable()?, fleet.enforced_join_timeout_ms(node));
     let since = LogTime::from_ms(not_ready.since_ms);
     let due = since.plus_ms(timeout_ms.unwrap_or_default());
     let outlook = match not_ready.verdict() {
