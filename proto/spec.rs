@@ -28,6 +28,12 @@ impl NotifierSpec {
     pub fn is_workload_system(&self) -> bool {
         self.is_scheduler() || matches!(self.r#type.as_str(), "webhook" | "custom")
     }
+
+    /// Returns whether the system can say that a node has no work. A webhook without a status URL is
+    /// only notified.
+    pub fn reports_work(&self) -> bool {
+        self.is_workload_system() && (self.r#type != "webhook" || !self.drain_status_url.is_empty())
+    }
 }
 
 impl ReplaceWebhook {

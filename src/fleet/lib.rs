@@ -188,7 +188,10 @@ pub use scheduler::occupancy::{
     permission::Permission,
     removal::JobRule,
     scope::{GPU_ORDER_LABEL, GPU_PARAMETER, RepairScope, SINGLE_RESET_LABEL},
-    witnesses::{AgentTestimony, FRESH_MS, GPU_PROCESSES_LABEL, Observed, Occupancy, Testimony},
+    witnesses::{
+        AgentTestimony, FRESH_MS, GPU_PROCESSES_LABEL, IDLE_AFTER_SECONDS, Observed, Occupancy,
+        Testimony,
+    },
 };
 pub use scheduler::{model::SchedulerStatus, readiness::scales_by_demand};
 pub use state::{FleetState, Session};

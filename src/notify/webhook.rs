@@ -142,9 +142,8 @@ impl Notifier for Webhook {
 
     async fn drain_status(&self, node_id: &str) -> Result<DrainStatus, NotifyError> {
         if self.parts.drain_status_url.is_empty() {
-            let message =
-                "no drain_status_url is configured, so the drain counts as complete".to_owned();
-            return Ok(DrainStatus { drained: true, message });
+            // The webhook has no objection. The node's agent decides whether it is free.
+            return Ok(DrainStatus { drained: true, message: String::new() });
         }
         self.query_drain_status(node_id)
             .await

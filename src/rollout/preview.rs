@@ -127,8 +127,9 @@ fn job_notes(
     // terminations can kill jobs that Navarch does not know about.
     let is_blind = |node: &Node| {
         rollout.goal() >= Step::RepairHost
-            && !fleet.has_workload_system(node)
+            && !fleet.has_system_witness(node)
             && !node.has_current_agent()
+            && !fleet.has_logged_utilization(node)
     };
     let deadline = navarch_config::format_millis(rollout.spec.drain_deadline_ms);
     for (state, jobs) in [(Some(true), "the jobs"), (None, "any jobs")] {

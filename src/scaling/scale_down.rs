@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use navarch_fleet::{FleetState, Instance, InstanceState, LogTime, Node, Pool};
+use navarch_fleet::{FleetState, Instance, InstanceState, LogTime, Node, Pool, incident_text};
 use navarch_store::liveness::Liveness;
+use navarch_util::plural;
 
 use crate::surplus::{removal_order, surplus};
 
@@ -13,6 +14,9 @@ use crate::surplus::{removal_order, surplus};
 pub struct ScaleDownPlan<'a> {
     /// The machines that may be removed, in order of preference.
     pub candidates: Vec<&'a Instance>,
+    /// The machines that keep serving, in the same order. Their GPUs are in use, and no workload
+    /// system would keep new work away, so their drains might never end.
+    pub serving: Vec<&'a Instance>,
     /// How many of the candidates the pool does not need.
     pub count: usize,
     /// How many surplus machines are already being removed for a reason other than scale-down.
@@ -72,7 +76,8 @@ impl<'a> ScaleDownPlan<'a> {
         plan.leaving = surplus - plan.count;
         let last_seen = |node: &Node| liveness.last_seen(fleet, node.number);
         for instance in removal_order(fleet, pool, target, last_seen) {
-            if let Some(is_active) = has_active_processes(fleet, liveness, instance) {
+            let is_active = has_active_processes(fleet, liveness, instance);
+            if let Some(is_active) = is_active {
                 plan.processes.insert(instance.id.as_str(), is_active);
             }
             let node = fleet.node_of_instance(instance.id.as_str());
@@ -83,6 +88,9 @@ impl<'a> ScaleDownPlan<'a> {
                 Some(node) if fleet.leaves_unreplaced(node) => {}
                 Some(node) if fleet.is_in_outage(node) && !fleet.is_retiring(pool) => {}
                 Some(node) if is_protected(node) => plan.has_protected = true,
+                Some(node) if is_active == Some(true) && keeps_serving(fleet, node) => {
+                    plan.serving.push(instance);
+                }
                 _ => plan.candidates.push(instance),
             }
         }
@@ -100,6 +108,24 @@ impl<'a> ScaleDownPlan<'a> {
         self.processes.get(instance.id.as_str()).copied()
     }
 
+    /// Says how many surplus machines keep serving, what they cost, and which key removes them.
+    pub fn why_kept(&self, fleet: &FleetState) -> Option<String> {
+        let count = self.count.saturating_sub(self.candidates.len()).min(self.serving.len());
+        let kept = Some(&self.serving[..count]).filter(|kept| !kept.is_empty())?;
+        let prices: Option<Vec<_>> = kept.iter().map(|one| fleet.price_of(one)).collect();
+        let cost = prices.map_or("an unknown cost".to_owned(), |prices| {
+            let bound = if prices.iter().any(|one| one.is_upper_bound) { "up to " } else { "" };
+            let dollars = prices.iter().map(|one| one.per_hour).sum();
+            format!("a cost of {bound}{} per hour", incident_text::cost(Some(dollars)))
+        });
+        Some(format!(
+            "{count} surplus {} serving at {cost}, until {} GPUs have been idle for 10 minutes; \
+             `scheduler.ignore_gpu_processes: true` removes machines despite their work",
+            plural(count, "machine keeps", "machines keep"),
+            plural(count, "its", "their"),
+        ))
+    }
+
     /// Returns the machines that are removed unless a workload system objects.
     pub fn removals(&self) -> Vec<&'a Instance> {
         let mut removals = self.candidates.clone();
@@ -112,9 +138,17 @@ impl<'a> ScaleDownPlan<'a> {
 /// Returns whether a machine's GPU processes were active recently, or `None` if none count as work.
 fn has_active_processes(fleet: &FleetState, liveness: &Liveness, one: &Instance) -> Option<bool> {
     let node = fleet.node_of_instance(one.id.as_str()).filter(|node| !node.is_lost())?;
-    let (report, _) = liveness.witnesses().processes(node.number)?;
-    (report.in_use && fleet.counts_gpu_processes(node))
-        .then(|| !fleet.are_processes_idle(node, &report))
+    let (report, _) = liveness.gpu_use(fleet, node)?;
+    let is_work = fleet.counts_gpu_processes(node) || fleet.is_judged_by_utilization(node);
+    (report.in_use && is_work).then(|| !fleet.are_processes_idle(node, &report))
+}
+
+/// Returns whether a surplus machine stays in service while it has work.
+fn keeps_serving(fleet: &FleetState, node: &Node) -> bool {
+    !fleet.has_workload_system(node)
+        && !node.health.latched
+        && node.operator_hold().is_none()
+        && !node.pool.as_ref().is_some_and(|pool| fleet.is_retiring(pool.as_str()))
 }
 
 /// Returns whether the heartbeats of a node have stopped, and nothing has been done about that yet.

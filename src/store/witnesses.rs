@@ -4,13 +4,16 @@
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
 use navarch_fleet::{
-    AgentTestimony, Cause, FleetState, LogTime, Node, NodeNumber, Observed, Occupancy, RepairScope,
-    SchedulingState, Testimony,
+    AgentTestimony, Cause, FleetState, IDLE_AFTER_SECONDS, LogTime, Node, NodeNumber, Observed,
+    Occupancy, RepairScope, SchedulingState, Testimony,
 };
 use navarch_host::Mutex;
-use navarch_proto::api::GpuProcesses;
+use navarch_proto::api::{GpuMetrics, GpuProcesses};
 
 use crate::liveness::Liveness;
+
+/// The most idle time that two consecutive heartbeats can show. The GPUs may have worked in a longer gap.
+const MAX_GAP_SECONDS: u64 = 120;
 
 /// A function that returns what a node's scheduler last said about it.
 type SchedulerQuery =
@@ -45,6 +48,25 @@ impl Witnesses {
     /// Records the GPU processes in a heartbeat.
     pub fn record_processes(&self, node: NodeNumber, processes: GpuProcesses, at: LogTime) {
         self.agents.lock().insert(node, (processes, at));
+    }
+
+    /// Derives a report from the GPU utilization in a heartbeat that lists no processes. The GPUs are
+    /// in use until they have been seen idle for ten minutes. `is_new` is whether these are the
+    /// node's first metrics.
+    fn record_utilization(&self, node: NodeNumber, gpus: &[GpuMetrics], is_new: bool, at: LogTime) {
+        let is_idle = |gpu: &GpuMetrics| gpu.known_utilization().is_some_and(|one| one <= 0.0);
+        let mut agents = self.agents.lock();
+        let idle_seconds = match agents.get(&node) {
+            _ if gpus.is_empty() || !gpus.iter().all(is_idle) => 0,
+            None if is_new => IDLE_AFTER_SECONDS,
+            None => 0,
+            Some((before, before_at)) => {
+                let gap = (at.as_ms() / 1_000).saturating_sub(before_at.as_ms() / 1_000);
+                before.idle_seconds + gap.min(MAX_GAP_SECONDS)
+            }
+        };
+        let in_use = idle_seconds < IDLE_AFTER_SECONDS;
+        agents.insert(node, (GpuProcesses { in_use, idle_seconds, ..GpuProcesses::default() }, at));
     }
 
     /// Replaces the providers' answers about machines that are powered off.
@@ -101,6 +123,37 @@ impl Witnesses {
 }
 
 impl Liveness {
+    /// Notes the GPU metrics of a heartbeat that lists no processes, if they decide whether the node
+    /// has work.
+    #[doc(hidden)]
+    pub fn record_utilization(
+        &self,
+        fleet: &FleetState,
+        node: &Node,
+        gpus: &[GpuMetrics],
+        at: LogTime,
+    ) {
+        if !fleet.is_judged_by_utilization(node) {
+            return;
+        }
+        let has_history =
+            fleet.has_logged_utilization(node) || self.witnesses().processes(node.number).is_some();
+        // A node that has never had metrics has no GPUs that could show its work.
+        if has_history || !gpus.is_empty() {
+            self.witnesses().record_utilization(node.number, gpus, !has_history, at);
+        }
+    }
+
+    /// Returns the node's last report of its GPUs' use, with its time.
+    #[doc(hidden)]
+    pub fn gpu_use(&self, fleet: &FleetState, node: &Node) -> Option<(GpuProcesses, LogTime)> {
+        self.witnesses().processes(node.number).or_else(|| {
+            // One sample in the log does not show that the GPUs are idle.
+            let in_use = GpuProcesses { in_use: true, ..GpuProcesses::default() };
+            fleet.has_logged_utilization(node).then(|| (in_use, LogTime::default()))
+        })
+    }
+
     /// Returns whether a node has work, according to all of its witnesses.
     #[doc(hidden)]
     pub fn observe(&self, fleet: &FleetState, node: &Node, now: LogTime) -> Observed {
@@ -116,7 +169,7 @@ impl Liveness {
         scope: &RepairScope,
         now: LogTime,
     ) -> Observed {
-        let report = self.witnesses().processes(node.number);
+        let report = self.gpu_use(fleet, node);
         let agent = AgentTestimony {
             report: report.map(|(processes, at)| (scope.narrow(processes), at)),
             utilization: self.last_seen(fleet, node.number).and_then(|seen| seen.utilization),
@@ -134,6 +187,7 @@ impl Liveness {
         match self
             .witnesses()
             .of_system(fleet, node, &RepairScope::Node, now)
+            .filter(|_| fleet.has_system_witness(node))
             .map(|one| one.occupancy)
         {
             Some(Occupancy::Free) => Some(false),

@@ -42,9 +42,12 @@ pub(crate) async fn heartbeat(
     let next_ms = assigned_interval_ms(hint_ms, registration.is_err(), previous_ms);
     call.api.liveness.record_heartbeat_from(node.number, knows_one, now_ms, metrics, next_ms);
     let is_asked = request.gpu_processes.is_some() && view.fleet.asks_agent(node);
+    let at = LogTime::from_ms(now_ms);
     if let Some(processes) = request.gpu_processes.take() {
-        let at = LogTime::from_ms(now_ms);
         call.api.liveness.witnesses().record_processes(node.number, bounded(processes), at);
+    } else {
+        let gpus = request.metrics.as_ref().map_or(&[][..], |metrics| &metrics.gpu_metrics);
+        call.api.liveness.record_utilization(&view.fleet, node, gpus, at);
     }
     if let Some(metrics) = &request.metrics {
         call.api.metrics.gpus.note(node.number, now_ms, metrics);

@@ -18,9 +18,6 @@ use tonic::{Code, Status};
 use super::drain_outcome::DrainOutcome;
 use crate::call::{Answer, Call, require_node_id, unknown_node};
 
-/// The default drain deadline: one hour.
-const DRAIN_DEADLINE_MS: u64 = 3_600_000;
-
 /// Issues a command to a node. The state machine applies cordon, drain and uncordon immediately,
 /// and queues other types for the agent. A drain waits for the workload system's response and fails
 /// if that system refuses the drain.
@@ -147,8 +144,7 @@ fn proposal(request: IssueCommandRequest, command_id: String, now_ms: u64) -> Re
             keep_cordon: false,
         }),
         NodeCommandType::Drain => {
-            let deadline_ms = time_ms(&parameters, "deadline", now_ms)?
-                .unwrap_or_else(|| now_ms.saturating_add(DRAIN_DEADLINE_MS));
+            let deadline_ms = time_ms(&parameters, "deadline", now_ms)?.unwrap_or(0);
             Kind::DrainNode(DrainNode {
                 node_id,
                 reason,
@@ -200,8 +196,8 @@ mod tests {
     }
 
     #[test]
-    fn drain_deadline_defaults_to_one_hour_and_zero_disables_it() {
-        let table = [(None, 1_000 + 3_600_000), (Some("2m"), 1_000 + 120_000), (Some("0"), 0)];
+    fn drain_has_a_deadline_only_if_the_caller_sets_one() {
+        let table = [(None, 0), (Some("2m"), 1_000 + 120_000), (Some("0"), 0)];
         for (deadline, expected) in table {
             let kind = proposal(request(2, deadline), String::new(), 1_000).unwrap();
             let Kind::DrainNode(drain) = kind else { panic!("{kind:?}") };

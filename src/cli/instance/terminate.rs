@@ -29,8 +29,7 @@ pub(crate) struct TerminateArguments {
     /// Terminate immediately without draining; running workloads are lost
     #[arg(long, conflicts_with = "deadline")]
     force: bool,
-    /// Time after which the remaining jobs are ended; 0s means no deadline
-    /// [default: 1h]
+    /// Time after which the remaining jobs are ended [default: no deadline]
     #[arg(long, value_parser = duration::parse, value_name = "DURATION")]
     deadline: Option<Duration>,
     /// Reason to record in the event log
@@ -83,8 +82,7 @@ impl TerminateArguments {
         for instance in &instances {
             let reason = self.reason.as_deref().unwrap_or("an operator ran `instance terminate`");
             // The deadline is always sent, so that an earlier drain's does not apply.
-            let deadline =
-                self.deadline.or(Some(Duration::from_millis(drain::DEFAULT_DEADLINE_MS)));
+            let deadline = Some(self.deadline.unwrap_or_default());
             let request =
                 drain::drain_request(&instance.node_id, deadline, Some(reason.to_owned()));
             match self.drains(instance) {
@@ -173,7 +171,7 @@ impl TerminateArguments {
             })?;
             if let drain::DrainEnd::Overdue(work) = end {
                 // Another operator may have drained the node with an earlier deadline since.
-                let own_ms = self.deadline.map_or(drain::DEFAULT_DEADLINE_MS, duration::millis);
+                let own_ms = self.deadline.map_or(0, duration::millis);
                 let waited_ms = duration::millis(invocation.clock.now().since(began));
                 if own_ms == 0 || waited_ms < own_ms {
                     let why = format!(

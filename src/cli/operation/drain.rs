@@ -41,8 +41,8 @@ pub(crate) struct DrainArguments {
     /// limits the wait
     #[arg(long)]
     wait: bool,
-    /// Time after which Slurm or Kubernetes evicts the remaining jobs; 0s means no deadline, and a
-    /// repeated drain keeps its own [default: 1h]
+    /// Time after which Slurm or Kubernetes evicts the remaining jobs. Without it, a new drain has no
+    /// deadline and a repeated drain keeps its own; 0s removes that
     #[arg(long, value_parser = duration::parse, value_name = "DURATION")]
     deadline: Option<Duration>,
     /// Reason to record on the node and in the event log
@@ -54,12 +54,12 @@ pub(crate) struct DrainArguments {
 
 impl DrainArguments {
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
-        let jobs = match self.deadline.map_or(DEFAULT_DEADLINE_MS, duration::millis) {
-            0 => "and waits for their jobs".to_owned(),
-            ms => format!(
-                "and waits for their jobs; only Slurm and Kubernetes can end those that remain after {}{}",
+        let jobs = match self.deadline.map(duration::millis) {
+            None => format!("{WITHOUT_DEADLINE} (a repeated drain keeps its own)"),
+            Some(0) => WITHOUT_DEADLINE.to_owned(),
+            Some(ms) => format!(
+                "and waits for their jobs; only Slurm and Kubernetes can end those that remain after {}",
                 format_millis(ms),
-                if self.deadline.is_none() { " (a repeated drain keeps its deadline)" } else { "" }
             ),
         };
         if self.confirmation.dry_run {
@@ -139,13 +139,12 @@ fn refusal(node: &api::NodeInfo, modes: &BTreeMap<String, String>) -> Option<Fai
     })
 }
 
-/// The default of `--deadline`: one hour.
-pub(crate) const DEFAULT_DEADLINE_MS: u64 = 3_600_000;
+const WITHOUT_DEADLINE: &str = "and waits for their jobs, unless --deadline sets a limit";
 
 /// Describes what a termination with this `--deadline` does to jobs.
 pub(crate) fn jobs_text(deadline: Option<Duration>) -> String {
-    match deadline.map_or(DEFAULT_DEADLINE_MS, duration::millis) {
-        0 => "and waits for their jobs".to_owned(),
+    match deadline.map_or(0, duration::millis) {
+        0 => WITHOUT_DEADLINE.to_owned(),
         ms => format!("and ends the jobs that remain after {}", format_millis(ms)),
     }
 }

@@ -121,8 +121,8 @@ impl RepairArguments {
     /// Describes what the command does to nodes and jobs.
     fn summary(&self, direct: usize, planned: usize) -> String {
         let at_once = format!(
-            "on {} at once, and ends any job that outlasts the drain's deadline (1h, or the pool's \
-             drain_deadline)",
+            "on {} at once, and waits for jobs until the pool's drain_deadline (by default 1h on a \
+             faulty node, and no limit on a healthy one)",
             counted(direct, "node")
         );
         let (action, later) =

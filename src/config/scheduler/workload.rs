@@ -27,16 +27,16 @@ keys! {
         partition: text() => partition;
         /// The labels of the pool's Kubernetes nodes.
         node_labels: text_map() => node_labels;
-        /// How long a drain waits for jobs. Default: `1h`; no limit for a scale-down with a
-        /// workload system.
+        /// How long a repair waits for working jobs. Default: `1h` on a faulty node, and no limit on a
+        /// healthy one.
         drain_deadline: duration() => drain_deadline_ms;
         /// How long a job stays on a GPU that a fault has stopped: a duration, or `off`. Default:
-        /// `30s`, or `off` if `drain_deadline` is set.
+        /// `30s`.
         fatal_deadline: Key::new("text").read(read_fatal_deadline)
             .write(|one| fatal_deadline(one).map(|text| Yaml::plain(&text)))
             .diff(|one, path, leaves| leaves.put(path, fatal_deadline(one).unwrap_or_default()));
-        /// Whether drains and terminations disregard the GPU processes that agents report. Default:
-        /// `false`.
+        /// Whether drains, scale-downs and terminations disregard the use of GPUs that agents report.
+        /// Default: `false`.
         ignore_gpu_processes: flag() => ignores_gpu_processes;
         /// Whether a fault of one GPU is repaired by resetting only that GPU, while the jobs on the
         /// others keep running. Default: `false`.

@@ -24,19 +24,20 @@ async fn replacement_for_a_withdrawn_notice_does_not_keep_the_repair_of_a_cleare
 
 #[rstest::rstest]
 #[tokio::test(flavor = "current_thread")]
-async fn lost_node_whose_operation_began_at_level_2_waits_for_its_jobs_only_until_a_deadline(
-    #[values(3, 4)] level: u32,
+async fn lost_node_whose_operation_began_at_level_2_gets_a_drain(
+    #[values((3, InstanceState::Failed), (4, InstanceState::Running))] case: (u32, InstanceState),
 ) {
     let mut fleet = Fixture::at_level(2, |pool| pool.repair = vec!["replace".to_owned()]).await;
     fleet.register_with(&[("pool", "a"), (GPU_PROCESSES_LABEL, "true")], NODE, "boot-1");
     fleet.report_processes(NODE, true).await;
     fleet.lose(NODE).await;
     assert_eq!(fleet.requested().len(), 1);
+    let (level, end) = case;
     fleet.world.raise_level_to(level);
     fleet.run(1).await;
     fleet.boot_requested().await;
     assert_eq!(fleet.progress(NODE), "unreachable drain running");
     assert_eq!(fleet.requested(), [""; 0], "the first replacement is kept");
     fleet.run(HOUR / 4 + 1).await;
-    assert_eq!(fleet.instance_state(NODE), InstanceState::Failed);
+    assert_eq!(fleet.instance_state(NODE), end);
 }

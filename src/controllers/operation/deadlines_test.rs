@@ -3,8 +3,9 @@
 use navarch_proto::{
     api::StartRolloutRequest,
     fleet::{
-        AdvanceOperation, BreakerForce, BreakerScope, CreateOperation, FinishDrain,
-        OverrideBreaker, PausePool, Witness, Workload, advance_operation::Change, proposal::Kind,
+        AdvanceOperation, ApplyFleetSpec, BreakerForce, BreakerScope, CreateOperation, FinishDrain,
+        FleetSpec, OverrideBreaker, PausePool, Witness, Workload, advance_operation::Change,
+        proposal::Kind,
     },
 };
 
@@ -73,38 +74,72 @@ async fn pause_observe_mode_and_breaker_suspend_the_drain_deadline_of_a_rollout(
 #[tokio::test(flavor = "current_thread")]
 async fn pause_and_observe_mode_suspend_the_drain_deadline_of_a_manual_repair() {
     let mut fleet = fleet_with_deadline().await;
-    let [node_id, cause, action, reason] = [NODE, "operator", "reboot", "fan"].map(str::to_owned);
-    fleet.world.accept(Kind::CreateOperation(CreateOperation { node_id, cause, action, reason }));
+    request_reboot(&fleet);
     fleet.run(0).await;
     assert_eq!(suspended_by(&mut fleet, NODE).await, ["pause", "observe"]);
 }
 
+fn request_reboot(fleet: &Fixture) {
+    let [node_id, cause, action, reason] = [NODE, "operator", "reboot", "fan"].map(str::to_owned);
+    fleet.world.accept(Kind::CreateOperation(CreateOperation { node_id, cause, action, reason }));
+}
+
 #[tokio::test(flavor = "current_thread")]
-async fn pool_pause_observe_mode_or_unsetting_drain_deadline_lifts_a_scale_downs_deadline() {
-    let mut fleet = fleet_with_deadline().await;
+async fn drain_deadline_limits_neither_a_scale_down_nor_the_removal_of_a_pool() {
+    for (has_webhook, removes_pool) in [(true, false), (false, false), (true, true), (false, true)]
+    {
+        let mut fleet = fleet_with_deadline().await;
+        if has_webhook {
+            fleet.use_webhook();
+        }
+        match removes_pool {
+            true => drop(fleet.world.accept(Kind::ApplyFleetSpec(ApplyFleetSpec {
+                spec: Some(FleetSpec {
+                    pools: Vec::new(),
+                    ..(**fleet.world.fleet().spec().unwrap()).clone()
+                }),
+                force: true,
+                ..ApplyFleetSpec::default()
+            }))),
+            false => fleet.scale(4),
+        }
+        fleet.run(0).await;
+        let node = fleet.world.fleet().inactive_nodes().next().unwrap().id.to_string();
+        fleet.run(0).await;
+        assert_eq!(
+            (fleet.progress(&node).as_str(), fleet.deadline(&node)),
+            ("scale-down drain running", None)
+        );
+    }
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn manual_repair_has_a_default_deadline_only_on_a_faulty_node_even_in_maintenance() {
+    let mut fleet = Fixture::new().await;
     fleet.use_webhook();
-    fleet.scale(4);
+    fleet.cordon(NODE, 0);
+    request_reboot(&fleet);
     fleet.run(0).await;
-    let node = fleet.world.fleet().inactive_nodes().next().unwrap().id.to_string();
-    assert_eq!(suspended_by(&mut fleet, &node).await, ["pause", "observe"]);
-    fleet.configure(|spec| spec.pools[0].workload = None);
-    fleet.run(0).await;
-    assert_eq!(fleet.deadline(&node), None);
+    assert_eq!(fleet.deadline(NODE), None);
+    let advice = fleet.world.fleet().deadline_advice(&fleet.world.node(NODE));
+    assert_eq!(advice.unwrap(), "`scheduler.drain_deadline` sets a deadline");
+    fleet.event(NODE, xid(119, "reset-gpu", "m-i1-gpu0")).await;
+    fleet.run(600).await;
+    assert!(fleet.deadline(NODE).is_some_and(|seconds| seconds <= 3_600));
 }
 
 #[tokio::test(flavor = "current_thread")]
 async fn deadline_resumes_with_the_time_that_was_left_and_ignores_a_new_drain_deadline() {
     let mut fleet = fleet_with_deadline().await;
-    fleet.scale(4);
+    request_reboot(&fleet);
     fleet.run(0).await;
-    let node = fleet.world.fleet().inactive_nodes().next().unwrap().id.to_string();
     fleet.run(20).await;
     set_stop(&fleet, "pause", true);
     fleet.run(300).await;
     fleet.configure(|spec| spec.pools[0].workload.as_mut().unwrap().drain_deadline_ms = 1_000);
     set_stop(&fleet, "pause", false);
     fleet.run(0).await;
-    assert_eq!(fleet.deadline(&node), Some(40));
+    assert_eq!(fleet.deadline(NODE), Some(40));
 }
 
 #[tokio::test(flavor = "current_thread")]
@@ -118,8 +153,7 @@ async fn nothing_suspends_the_drain_deadline_of_a_cloud_interruption() {
 #[tokio::test(flavor = "current_thread")]
 async fn every_replica_rejects_a_reboot_without_a_recent_observation_or_a_passed_deadline() {
     let mut fleet = fleet_with_deadline().await;
-    let [node_id, cause, action, reason] = [NODE, "operator", "reboot", "fan"].map(str::to_owned);
-    fleet.world.accept(Kind::CreateOperation(CreateOperation { node_id, cause, action, reason }));
+    request_reboot(&fleet);
     fleet.run(0).await;
     fleet
         .world

@@ -2,11 +2,14 @@
 
 use std::sync::Arc;
 
-use navarch_fleet::{AgentTestimony, GPU_PROCESSES_LABEL, InstanceState, LogTime, Occupancy, Step};
+use navarch_fleet::{
+    AgentTestimony, GPU_PROCESSES_LABEL, InstanceState, LogTime, Occupancy, Problem, Step,
+};
 use navarch_proto::{
-    api::Incident,
+    api::{GpuMetrics, GpuProcesses, Incident, NodeStatus},
     fleet::{
-        CancelOperation, CreateOperation, DrainNode, TerminateInstance, Witness, proposal::Kind,
+        CancelOperation, CreateOperation, DrainNode, NotifierSpec, TerminateInstance, Witness,
+        Workload, proposal::Kind,
     },
 };
 
@@ -15,7 +18,7 @@ use crate::{
     alert::{alerts::Alerts, sources::ProblemSource as _},
     breaker::missing_instances::MissingInstances,
     scheduler::silences::Silences,
-    testing::fixture::{Fixture, NODE, xid},
+    testing::fixture::{Fixture, HOUR, NODE, xid},
 };
 
 /// Returns a fleet in which `NODE` has a GPU process.
@@ -33,6 +36,10 @@ async fn busy(preflight: &str) -> Fixture {
     }));
     fleet.report_processes(NODE, true).await;
     fleet
+}
+
+fn problems(fleet: &Fixture) -> Vec<Problem> {
+    Waits(fleet.schedulers.clone()).problems(&fleet.world.fleet(), fleet.world.now_ms())
 }
 
 fn incident(fleet: &Fixture, node: &str) -> Incident {
@@ -57,12 +64,143 @@ async fn lost_agent_of_a_busy_machine_raises_an_alert_until_a_cordon_saves_its_j
 }
 
 #[tokio::test(flavor = "current_thread")]
+async fn lost_agent_of_a_busy_machine_gets_a_substitute_and_never_costs_the_job() {
+    let only_notified = NotifierSpec { r#type: "webhook".to_owned(), ..NotifierSpec::default() };
+    for notifier in [None, Some(only_notified)] {
+        let mut fleet = busy("").await;
+        fleet.configure(|spec| spec.pools[0].notifier = notifier);
+        fleet.lose(NODE).await;
+        fleet.run(600).await;
+        assert_eq!(fleet.requested().len(), 1);
+        fleet.boot_requested().await;
+        for _ in 0..48 {
+            fleet.run(HOUR).await;
+        }
+        assert_eq!(
+            (fleet.instance_state(NODE), fleet.command(NODE)),
+            (InstanceState::Running, None)
+        );
+        assert_eq!(fleet.alerts(), ["agent-lost/1"]);
+        assert!(problems(&fleet)[0].text.contains("`navarch instance terminate i1 --force`"));
+    }
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn webhook_without_a_status_url_does_not_answer_for_an_agent_that_cannot_see_its_gpus() {
+    let fleet = busy("").await;
+    let webhook = NotifierSpec { r#type: "webhook".to_owned(), ..NotifierSpec::default() };
+    fleet.configure(|spec| spec.pools[0].notifier = Some(webhook));
+    let (node, now) = (fleet.world.node(NODE), LogTime::from_ms(fleet.world.now_ms()));
+    let report = GpuProcesses { error: "no driver".to_owned(), ..GpuProcesses::default() };
+    let agent = AgentTestimony { report: Some((report, now)), ..AgentTestimony::default() };
+    let answer = navarch_fleet::Testimony::new(Occupancy::Free, now);
+    let seen = fleet.world.fleet().observe(&node, Some(answer), &agent, now);
+    assert!(matches!(seen.occupancy, Occupancy::Unknown(_)), "{seen:?}");
+}
+
+/// Reports a process on each of the five machines. That of `NODE` has not computed for `idle_seconds`.
+async fn serve(fleet: &mut Fixture, idle_seconds: u64) {
+    for node in fleet.world.fleet().nodes() {
+        let idle_seconds = if node.id.as_str() == NODE { idle_seconds } else { 0 };
+        let report = GpuProcesses { in_use: true, idle_seconds, ..GpuProcesses::default() };
+        let now = LogTime::from_ms(fleet.world.now_ms());
+        fleet.world.liveness.witnesses().record_processes(node.number, report, now);
+    }
+    fleet.run(1).await;
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn surplus_machine_keeps_serving_until_its_gpus_have_been_idle_for_ten_minutes() {
+    let mut fleet = busy("").await;
+    for number in 2..=5 {
+        fleet.register_with(
+            &[("pool", "a"), (GPU_PROCESSES_LABEL, "true")],
+            &format!("m-i{number}"),
+            "boot-1",
+        );
+    }
+    serve(&mut fleet, 599).await;
+    fleet.scale(3);
+    fleet.run(2 * HOUR).await;
+    assert_eq!(fleet.world.fleet().inactive_nodes().count(), 0);
+    let problem = problems(&fleet).remove(0);
+    assert!(!problem.is_tentative);
+    for part in [
+        "2 surplus machines keep serving at a cost of $4.00 per hour",
+        "ignore_gpu_processes: true",
+    ] {
+        assert!(problem.text.contains(part), "{problem:?}");
+    }
+    serve(&mut fleet, 600).await;
+    assert_eq!(fleet.progress(NODE), "scale-down drain running");
+    serve(&mut fleet, 0).await;
+    assert_eq!(fleet.status(NODE), NodeStatus::Active, "work has returned during the drain");
+    let workload = Workload { ignores_gpu_processes: true, ..Workload::default() };
+    fleet.configure(|spec| spec.pools[0].workload = Some(workload));
+    fleet.run(1).await;
+    assert_eq!(fleet.world.fleet().operations().count(), 2);
+}
+
+/// Sends heartbeats like the Go daemon's for `seconds`, and returns the name of the node's occupancy.
+async fn compute(fleet: &mut Fixture, percents: &[f64], seconds: u64) -> &'static str {
+    let gpu = |percent: &f64| GpuMetrics { utilization_percent: *percent, ..GpuMetrics::default() };
+    let gpus: Vec<_> = percents.iter().map(gpu).collect();
+    for _ in 0..seconds / 30 {
+        fleet.run(30).await;
+        let now = LogTime::from_ms(fleet.world.now_ms());
+        fleet.world.liveness.record_utilization(
+            &fleet.world.fleet(),
+            &fleet.world.node(NODE),
+            &gpus,
+            now,
+        );
+    }
+    let now = LogTime::from_ms(fleet.world.now_ms());
+    fleet.schedulers.observe(&fleet.world.fleet(), &fleet.world.node(NODE), now).occupancy.name()
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn go_daemon_has_work_until_all_of_its_gpus_have_been_idle_for_ten_minutes() {
+    let mut fleet = Fixture::new().await;
+    drain(&fleet);
+    assert_eq!(compute(&mut fleet, &[0.0, 0.0], 30).await, "free");
+    assert_eq!(compute(&mut fleet, &[0.0, 0.4], 30).await, "busy");
+    assert_eq!(compute(&mut fleet, &[0.0, 0.0], 570).await, "busy");
+    assert_eq!(compute(&mut fleet, &[], 30).await, "busy", "unknown is not idle");
+    assert_eq!(compute(&mut fleet, &[0.0, 0.0], 570).await, "busy");
+    assert_eq!(compute(&mut fleet, &[0.0, 0.0], 30).await, "free");
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn simulated_gpus_run_no_job() {
+    let mut fleet = Fixture::new().await;
+    fleet.register_with(&[("pool", "a"), (navarch_fleet::AGENT_LABEL, "new")], NODE, "boot-1");
+    drain(&fleet);
+    assert_eq!(compute(&mut fleet, &[90.0], 30).await, "free");
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn lost_go_daemon_keeps_its_machine_if_its_gpus_were_in_use_also_after_a_leader_change() {
+    let mut fleet = Fixture::new().await;
+    fleet
+        .controllers
+        .push(Box::new(crate::node::digest::Digest::new(Arc::clone(&fleet.world.liveness))));
+    fleet.controllers.push(Box::new(fleet.world.drainer()));
+    compute(&mut fleet, &[90.0], 60).await;
+    fleet.lose(NODE).await;
+    fleet.run(600).await;
+    fleet.world.liveness.open_session(fleet.world.now_ms());
+    fleet.run(2 * HOUR).await;
+    assert_eq!(fleet.progress(NODE), "unreachable drain blocked");
+    assert_eq!((fleet.instance_state(NODE), fleet.command(NODE)), (InstanceState::Running, None));
+}
+
+#[tokio::test(flavor = "current_thread")]
 async fn lost_agent_in_a_manual_repair_is_a_problem_despite_a_cordon_until_the_repair_is_canceled()
 {
     let mut fleet = busy("").await;
-    let problems = |fleet: &Fixture| {
-        Waits(fleet.schedulers.clone()).problems(&fleet.world.fleet(), fleet.world.now_ms())
-    };
+    let workload = Workload { drain_deadline_ms: 600_000, ..Workload::default() };
+    fleet.configure(|spec| spec.pools[0].workload = Some(workload));
     fleet.lose(NODE).await;
     fleet.world.accept(Kind::CreateOperation(CreateOperation {
         node_id: NODE.to_owned(),
@@ -166,8 +304,7 @@ async fn job_that_delays_a_termination_stays_protected_when_its_agent_falls_sile
     assert!(!may_terminate(&fleet));
     fleet.world.advance(600).await;
     assert!(!may_terminate(&fleet), "the agent is silent");
-    let problems =
-        Waits(fleet.schedulers.clone()).problems(&fleet.world.fleet(), fleet.world.now_ms());
+    let problems = problems(&fleet);
     assert!(problems.iter().any(|one| one.text.ends_with("terminate i1 --force`")), "{problems:?}");
     fleet.report_processes(NODE, false).await;
     assert!(may_terminate(&fleet));

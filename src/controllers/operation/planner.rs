@@ -245,7 +245,7 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         };
         // Without a witness, the process that has the GPU open may be a job.
         let is_free = witness == Witness::Idle
-            && (fleet.has_workload_system(node) || fleet.has_agent_witness(node));
+            && (fleet.has_system_witness(node) || fleet.has_agent_witness(node));
         if is_free && fleet.may_skip_reset(node) && was_refused() {
             return Some("the node has no work, but a process keeps its GPUs open");
         }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use navarch_fleet::InstanceState;
 use navarch_proto::{
     api::NodeStatus,
-    fleet::{FailureKind, NotifierSpec, RefuseDrain, RetryOperation, proposal::Kind},
+    fleet::{FailureKind, RefuseDrain, RetryOperation, proposal::Kind},
 };
 use navarch_provider::ProviderError;
 
@@ -132,7 +132,7 @@ async fn repair_whose_drain_the_workload_scheduler_refuses_is_retried_after_othe
 
 #[tokio::test(flavor = "current_thread")]
 async fn lost_machine_is_kept_until_the_webhook_reports_it_as_drained() {
-    let webhook = NotifierSpec { r#type: "webhook".to_owned(), ..NotifierSpec::default() };
+    let webhook = crate::testing::webhook();
     let mut fleet = Fixture::with(|pool| pool.notifier = Some(webhook)).await;
     fleet.lose(NODE).await;
     fleet.world.workloads.answer_statuses([crate::testing::workloads::status(false)]);

@@ -48,13 +48,12 @@ async fn turning_off_auto_replace_keeps_the_machine_even_if_another_repair_is_tu
 async fn repair_of_a_draining_node_ignores_a_drain_deadline_that_is_no_longer_configured() {
     let workload = Workload { drain_deadline_ms: 60_000, ..Workload::default() };
     let mut fleet = Fixture::with(|pool| pool.workload = Some(workload)).await;
-    fleet.scale(4);
-    fleet.run(0).await;
-    let node = fleet.world.fleet().inactive_nodes().next().unwrap().id.to_string();
-    fleet.configure(|spec| spec.pools[0].workload = None);
-    fleet.run(HOUR).await;
-    let [node_id, cause, action, reason] = [&node, "operator", "reboot", "fan"].map(str::to_owned);
+    fleet.use_webhook();
+    let [node_id, cause, action, reason] = [NODE, "operator", "reboot", "fan"].map(str::to_owned);
     fleet.world.accept(Kind::CreateOperation(CreateOperation { node_id, cause, action, reason }));
     fleet.run(0).await;
-    assert_eq!(fleet.deadline(&node), Some(HOUR));
+    assert_eq!(fleet.deadline(NODE), Some(60));
+    fleet.configure(|spec| spec.pools[0].workload = None);
+    fleet.run(HOUR).await;
+    assert_eq!((fleet.deadline(NODE), fleet.command(NODE)), (None, None));
 }

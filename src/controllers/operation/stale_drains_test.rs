@@ -1,7 +1,7 @@
 //! Tests that a webhook is polled again when a new drain follows a finished or restored one.
 
 use navarch_proto::fleet::{
-    BeginAdoption, CreateOperation, DrainNode, EndAdoption, NotifierSpec, proposal::Kind,
+    BeginAdoption, CreateOperation, DrainNode, EndAdoption, proposal::Kind,
 };
 
 use crate::testing::{
@@ -33,7 +33,7 @@ async fn report_drained(fleet: &mut Fixture) {
 }
 
 async fn fleet_with_accepted_drain() -> Fixture {
-    let webhook = NotifierSpec { r#type: "webhook".to_owned(), ..NotifierSpec::default() };
+    let webhook = crate::testing::webhook();
     let mut fleet = Fixture::with(|pool| pool.notifier = Some(webhook)).await;
     drain(&fleet, 0);
     assert_eq!(poll(&mut fleet).await, ["drain"]);
@@ -79,7 +79,7 @@ async fn restore_keeps_neither_the_result_nor_the_deadline_of_an_operators_drain
 
 #[tokio::test(flavor = "current_thread")]
 async fn webhook_cannot_refuse_a_drain_that_a_repair_has_completed() {
-    let webhook = NotifierSpec { r#type: "webhook".to_owned(), ..NotifierSpec::default() };
+    let webhook = crate::testing::webhook();
     let mut fleet = Fixture::with(|pool| pool.notifier = Some(webhook)).await;
     repair(&fleet);
     fleet.run(1).await;

@@ -7,7 +7,7 @@ use navarch_fleet::{
     Cause, Decision, FleetState, Gate, GateRule, JobRule, LogTime, Node, Observed, Occupancy,
     Operation, OperationState, Pool, Problem, ProblemKind, SchedulingState, Step,
 };
-use navarch_scaling::surplus;
+use navarch_scaling::{ScaleDownPlan, surplus};
 
 use crate::{alert::sources::ProblemSource, scheduler::schedulers::Schedulers};
 
@@ -21,7 +21,7 @@ const REFUSED_FOR: Duration = Duration::from_mins(10);
 /// The time for a drain to start, so that the alert for a lost agent can name its deadline.
 const DRAIN_START: Duration = Duration::from_secs(2);
 
-/// The source of the `waiting` alerts, and of `agent-lost` without a workload system.
+/// The source of the `waiting` alerts, and of `agent-lost` if no workload system reports jobs.
 pub(crate) struct Waits(pub(crate) Schedulers);
 
 impl ProblemSource for Waits {
@@ -29,26 +29,28 @@ impl ProblemSource for Waits {
         let now = LogTime::from_ms(now_ms);
         let (mut gate, earlier) = (fleet.gate(now), OnceCell::new());
         let waits = fleet.tracked_nodes().filter_map(|node| {
+            if let Some(problem) = self.for_agent(fleet, node, now) {
+                return Some(problem);
+            }
             let (text, lasting) = self
                 .for_work(fleet, &mut gate, &earlier, node, now)
                 .or_else(|| Some((for_step(fleet, &mut gate, node, now)?, Duration::ZERO)))?;
             Some(Problem::of_node(ProblemKind::Waiting, node, text).confirm_after(lasting))
         });
-        let scale_downs = fleet.pools().filter_map(|pool| for_scale_down(fleet, pool));
-        let lost = fleet.inactive_nodes().filter_map(|node| self.for_agent(fleet, node, now));
-        waits.chain(scale_downs).chain(lost).filter(|_| JobRule::Alert.is_enforced()).collect()
+        let scale_downs = fleet.pools().filter_map(|pool| self.for_scale_down(fleet, pool, now));
+        waits.chain(scale_downs).filter(|_| JobRule::Alert.is_enforced()).collect()
     }
 }
 
 impl Waits {
-    /// Reports a lost node whose jobs may still run, and will end with its operation.
+    /// Reports a lost node whose jobs may still run, and that no workload system can be asked about.
     fn for_agent(&self, fleet: &FleetState, node: &Node, now: LogTime) -> Option<Problem> {
         let operation = node.operation().filter(|one| one.cause != Cause::Interruption)?;
         // Neither maintenance nor the agent's return stops a manual repair.
         let is_manual = operation.cause == Cause::Operator;
         let is_at_risk = node.is_lost()
             && matches!(operation.step(), Some(Step::LaunchReplacement | Step::Drain))
-            && !fleet.has_workload_system(node)
+            && !fleet.has_system_witness(node)
             && (is_manual || node.maintenance_since().is_none())
             && fleet.stop_reason(node, now).is_none()
             && self.0.observe(fleet, node, now).occupancy != Occupancy::Free;
@@ -57,20 +59,46 @@ impl Waits {
             None | Some("") => ("its jobs may still be running", "agent"),
             Some(confirmation) => (confirmation, "machine"),
         };
-        let when = match fleet.permissions(node, now).map(|one| one.deadline()).min() {
-            Some(at) => format!("at {}", at.to_timestamp()),
-            None => "after its drain".to_owned(),
-        };
+        let deadline = fleet.permissions(node, now).map(|one| one.deadline()).min();
+        let gets_deadline = node.faults().next().is_some()
+            || (is_manual && fleet.request_wait_ms(node, now).is_some());
+        let when = deadline.map(|at| format!("at {}", at.to_timestamp()));
+        let when = when.or(gets_deadline.then(|| "after its drain".to_owned()));
         let remedy = match is_manual {
             true => format!("cordon the node and run `navarch operation cancel {}`", operation.id),
             false => format!("start the {what}, or cordon the node"),
         };
-        let text = format!(
-            "node {id} is lost: {finding}; operation {} restarts or terminates the machine {when}; \
-             {remedy} to keep it",
-            operation.id
-        );
+        let outlook = match (when, fleet.instance_of(node)) {
+            (Some(when), _) => format!(
+                "operation {} restarts or terminates the machine {when}; {remedy} to keep it",
+                operation.id
+            ),
+            (None, Some(instance)) => format!(
+                "the machine is kept; start the {what}, or end its jobs with `{} --force` or \
+                 `--deadline DURATION`",
+                Problem::command("instance terminate", instance.id.as_str())
+            ),
+            (None, None) => format!("the machine is kept; start the {what}"),
+        };
+        let text = format!("node {id} is lost: {finding}; {outlook}");
         Some(Problem::of_node(ProblemKind::AgentLost, node, text).alert_after(DRAIN_START))
+    }
+
+    /// Reports a pool that keeps paying for machines above its target.
+    fn for_scale_down(&self, fleet: &FleetState, pool: &Pool, now: LogTime) -> Option<Problem> {
+        let (name, why) = (pool.name.as_str(), &pool.scale_down_held);
+        if why.is_empty() || fleet.is_paused(name) || surplus(fleet, name, pool.target) == 0 {
+            return None;
+        }
+        let text = format!("pool {name} cannot scale down: {why}");
+        let (id, next) = (format!("pool/{name}"), Problem::command("explain pool", name));
+        let problem = Problem::new(ProblemKind::Waiting, &id, text, next).about("pool", name);
+        // Machines that keep serving are listed at once, because nothing else shows their cost.
+        let lasting = Duration::from_millis(LONG_MS);
+        Some(match ScaleDownPlan::of(fleet, &self.0.liveness, pool, now).why_kept(fleet) {
+            Some(_) => problem.alert_after(lasting),
+            None => problem.confirm_after(lasting),
+        })
     }
 
     /// Describes a wait for a node's work that needs a person, and how long it must last for that.
@@ -86,8 +114,13 @@ impl Waits {
         let next = operation.filter(|one| one.command.is_none()).and_then(Operation::step);
         let terminating = fleet.instance_of(node).filter(|one| !one.is_live());
         let is_draining = matches!(node.administrative, SchedulingState::Draining(_));
+        // The finished drain of such a node is not reopened.
+        let has_work_again = || {
+            fleet.is_judged_by_utilization(node)
+                && !self.0.observe(fleet, node, now).occupancy.jobs().is_empty()
+        };
         let waits = node.administrative.unfinished_drain().is_some()
-            || (is_draining && terminating.is_some())
+            || (is_draining && (terminating.is_some() || has_work_again()))
             || next.is_some_and(Step::ends_work);
         // A lost node that its scheduler protects has an alert of its own.
         if !waits || self.0.protection(fleet, node, now.as_ms()).is_some() {
@@ -123,7 +156,13 @@ impl Waits {
             None => Duration::from_millis(LONG_MS),
         };
         let text = describe(node, &seen, deadline, now);
-        let Some(instance) = terminating else { return Some((text, lasting)) };
+        let Some(instance) = terminating else {
+            let advice = fleet.deadline_advice(node).filter(|_| deadline.is_none());
+            return Some((
+                advice.map_or(text.clone(), |advice| format!("{text}; {advice}")),
+                lasting,
+            ));
+        };
         let force = format!("navarch instance terminate {} --force", instance.id);
         Some((format!("{text}; to end the work, run `{force}`"), lasting))
     }
@@ -151,20 +190,6 @@ impl<'a> EarlierDrains<'a> {
         let first = std::iter::successors(before(node.operation()?), |one| before(one)).last()?;
         first.started_at.or(Some(first.created_at))
     }
-}
-
-/// Reports a pool that keeps paying for machines above its target.
-fn for_scale_down(fleet: &FleetState, pool: &Pool) -> Option<Problem> {
-    let (name, why) = (pool.name.as_str(), &pool.scale_down_held);
-    (!why.is_empty() && !fleet.is_paused(name) && surplus(fleet, name, pool.target) > 0).then(
-        || {
-            let text = format!("pool {name} cannot scale down: {why}");
-            let (id, next) = (format!("pool/{name}"), Problem::command("explain pool", name));
-            Problem::new(ProblemKind::Waiting, &id, text, next)
-                .about("pool", name)
-                .confirm_after(Duration::from_millis(LONG_MS))
-        },
-    )
 }
 
 /// Returns whether a deadline is still to come, or evicted work is within a moderate grace period.

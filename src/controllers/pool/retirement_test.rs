@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use navarch_fleet::HIGHEST_LEVEL;
-use navarch_proto::fleet::{ApplyFleetSpec, FleetSpec, NotifierSpec, PausePool};
+use navarch_proto::fleet::{ApplyFleetSpec, FleetSpec, PausePool};
 use navarch_scaling::Autoscalers;
 use navarch_store::leader::Controller;
 
@@ -102,7 +102,7 @@ async fn removed_pool_is_deleted_after_its_last_machine_terminates(
 #[tokio::test(flavor = "current_thread")]
 async fn new_leader_resumes_pool_removal(#[values(1, HIGHEST_LEVEL)] level: u32) {
     let mut world = world(level);
-    let webhook = NotifierSpec { r#type: "webhook".to_owned(), ..NotifierSpec::default() };
+    let webhook = crate::testing::webhook();
     let mut spec = spec(vec![pool("b", 0, 9)]);
     spec.settings.get_or_insert_default().notifier = Some(webhook);
     let spec = Some(spec);
@@ -122,8 +122,9 @@ async fn new_leader_resumes_pool_removal(#[values(1, HIGHEST_LEVEL)] level: u32)
     assert_eq!(fleet.pool_counts("a").occupancy(), 2, "the booting instance needs no drain");
     world.new_session();
     let mut loops = Loops::new(&world);
-    // The drains finish at their deadline, although the workload system never reports them as done.
-    world.advance(3_600).await;
+    world
+        .workloads
+        .answer_statuses([true; 8].map(|drained| crate::testing::workloads::status(drained)));
     for _ in 0..6 {
         loops.pass(&world);
         world.advance(1).await;

@@ -113,6 +113,10 @@ impl ScaleDown {
         if candidates.len() < plan.count {
             choice.blocked = choice.kept.values().next().cloned().unwrap_or_default();
         }
+        choice.blocked = plan.why_kept(fleet).unwrap_or(choice.blocked);
+        let in_use =
+            |one: &&'a Instance| (one.id.as_str(), "the machine's GPUs are in use".to_owned());
+        choice.kept.extend(plan.serving.iter().map(in_use));
         let is_held = |one: &Instance| self.is_held(fleet, one, now_ms);
         let occupation = |one: &Instance| {
             let by_scheduler = view.map_or(Occupation::Idle, |view| view.occupation(fleet, one));

@@ -318,7 +318,8 @@ async fn scale_down_that_waits_for_a_machine_without_an_agent_is_a_problem() {
     pass(&world);
     let problems = || Waits(Schedulers::default()).problems(&world.fleet(), world.now_ms());
     assert!(problems()[0].text.contains("instance i1 has no agent"), "{:?}", problems());
-    world.advance(900).await;
+    world.advance(86_400).await;
     pass(&world);
-    assert!(problems().is_empty() && !world.instance("i1").is_live());
+    assert!(world.instance("i1").is_live(), "the adopted machine may run jobs");
+    assert!(problems()[0].text.contains("`navarch instance terminate i1`"), "{:?}", problems());
 }

@@ -63,27 +63,28 @@ impl Fixture {
 
 #[tokio::test(flavor = "current_thread")]
 async fn job_with_all_gpus_is_evicted_30_seconds_after_a_fault_has_stopped_one() {
-    let mut world = running(vec![job("17", 8)], 0);
-    world.report_xid(79);
-    assert_eq!(world.orders_within(25).await, [""; 0]);
-    assert_eq!(world.orders_within(10).await, ["evict n1"]);
-    let outcomes = [JobOutcome::Hit, JobOutcome::Evicted];
-    assert_eq!(world.records(), outcomes.map(|outcome| ("job 17".to_owned(), outcome)));
+    for drain_deadline_ms in [0, 7_200_000] {
+        let mut world = running(vec![job("17", 8)], drain_deadline_ms);
+        world.report_xid(79);
+        assert_eq!(world.orders_within(25).await, [""; 0]);
+        assert_eq!(world.orders_within(10).await, ["evict n1"]);
+        let outcomes = [JobOutcome::Hit, JobOutcome::Evicted];
+        assert_eq!(world.records(), outcomes.map(|outcome| ("job 17".to_owned(), outcome)));
+    }
 }
 
 #[tokio::test(flavor = "current_thread")]
 async fn job_that_may_still_work_or_is_protected_is_not_evicted_early() {
     let protected = Work { is_protected: true, ..job("17", 8) };
-    for (case, jobs, code, drain_deadline_ms) in [
-        ("another fault", vec![job("17", 8)], 64, 0),
-        ("some of the GPUs", vec![job("17", 4)], 79, 0),
-        ("unknown GPUs", vec![job("17", 0)], 79, 0),
-        ("another job", vec![job("17", 8), job("18", 0)], 79, 0),
-        ("do-not-disrupt", vec![protected], 79, 0),
-        ("drain_deadline", vec![job("17", 8)], 79, 7_200_000),
-        ("maintenance", vec![job("17", 8)], 79, 0),
+    for (case, jobs, code) in [
+        ("another fault", vec![job("17", 8)], 64),
+        ("some of the GPUs", vec![job("17", 4)], 79),
+        ("unknown GPUs", vec![job("17", 0)], 79),
+        ("another job", vec![job("17", 8), job("18", 0)], 79),
+        ("do-not-disrupt", vec![protected], 79),
+        ("maintenance", vec![job("17", 8)], 79),
     ] {
-        let mut world = running(jobs, drain_deadline_ms);
+        let mut world = running(jobs, 0);
         if case == "maintenance" {
             world.cordon();
         }
@@ -122,6 +123,9 @@ async fn machine_stays_for_the_grace_period_of_an_evicted_job() {
     world.slurm.change("n1", |node| node.work = vec![Work { grace_ms: 600_000, ..job("17", 8) }]);
     world.poll().await;
     world.scale(0);
+    // The fault gives the scale-down its deadline.
+    world.report_xid(64);
+    assert_eq!(world.orders_within(600).await, [""; 0]);
     assert_eq!(world.orders_within(120).await, ["evict n1"]);
     world.orders_within(540).await;
     assert!(world.fleet.instance("i1").is_live());

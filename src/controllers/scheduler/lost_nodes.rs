@@ -201,10 +201,10 @@ impl Schedulers {
         let answer = self.of(fleet, &instance.pool, now_ms);
         if instance.adopted && instance.is_live() && matches!(answer, SchedulerAnswer::NoScheduler)
         {
-            let since_ms = instance.state_since.as_ms().max(fleet.restored_ms());
-            let is_recent = now_ms < since_ms.saturating_add(WORK_ENDS_WITHIN_MS);
-            let why = "the machine was adopted recently, and may be running jobs";
-            return is_recent.then(|| why.to_owned());
+            let terminate = Problem::command("instance terminate", instance.id.as_str());
+            return Some(format!(
+                "the machine was adopted, and may be running jobs; start its agent, or run `{terminate}`"
+            ));
         }
         self.work_without_node(fleet, instance.pool.as_str(), &names, now_ms).or_else(|| {
             let SchedulerAnswer::Fresh(view) = answer else { return None };

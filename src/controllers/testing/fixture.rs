@@ -14,14 +14,14 @@ use navarch_proto::{
     },
     fleet::{
         AcknowledgeCommand, ApplyFleetSpec, CordonNode, DeclareLost, FinishDrain, FleetSpec,
-        MarkDelivered, NotifierSpec, Observation, PoolSpec, RecordPurchase, RecordVerdict,
-        RegisterNode, ScalePool, UncordonNode, proposal::Kind,
+        MarkDelivered, Observation, PoolSpec, RecordPurchase, RecordVerdict, RegisterNode,
+        ScalePool, UncordonNode, proposal::Kind,
     },
     timestamp::from_unix_ms,
 };
 use navarch_store::leader::Controller;
 
-use super::{TestFleet, pool, spec};
+use super::{TestFleet, pool, spec, webhook};
 use crate::{
     alert::alerts::Alerts,
     breaker::{breaker_controller::Breaker, missing_instances::MissingInstances},
@@ -132,8 +132,8 @@ impl Fixture {
         for node in self.world.fleet().inactive_nodes() {
             let SchedulingState::Draining(drain) = node.administrative else { continue };
             let job = JobRecord { id: "a job".to_owned(), ..JobRecord::default() };
-            let occupancy =
-                if drain.drained { Occupancy::Free } else { Occupancy::Busy(vec![job]) };
+            let is_free = drain.drained || !self.world.fleet().has_system_witness(node);
+            let occupancy = if is_free { Occupancy::Free } else { Occupancy::Busy(vec![job]) };
             let answer = Testimony::new(occupancy, now);
             self.world.liveness.witnesses().record_webhook(node.number, answer);
         }
@@ -178,8 +178,7 @@ impl Fixture {
     }
 
     pub(crate) fn use_webhook(&self) {
-        let webhook = NotifierSpec { r#type: "webhook".to_owned(), ..NotifierSpec::default() };
-        self.configure(|spec| spec.pools[0].notifier = Some(webhook));
+        self.configure(|spec| spec.pools[0].notifier = Some(webhook()));
     }
 
     pub(crate) fn scale(&self, target: u32) {
@@ -254,8 +253,10 @@ impl Fixture {
     pub(crate) async fn lose(&mut self, node: &str) {
         self.silent.insert(node.to_owned());
         let (node_id, node_revision) = (node.to_owned(), self.world.node(node).revision.0);
+        let logged = self.world.fleet().last_seen(self.world.number(node));
         self.world.accept(Kind::DeclareLost(DeclareLost {
             node_id,
+            last_seen_ms: logged.map_or(0, |seen| seen.at.as_ms()),
             node_revision,
             ..Default::default()
         }));

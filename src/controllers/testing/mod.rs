@@ -15,8 +15,9 @@ use navarch_host::SharedRng;
 use navarch_proto::{
     api::{GpuMetrics, HealthStatus, NodeMetadata, NodeMetrics, RegisterNodeRequest},
     fleet::{
-        Accepted, ApplyFleetSpec, FleetSpec, PoolProvider, PoolSpec, ProviderSpec, RecordPurchase,
-        RecordVerdict, RegisterNode, RejectionCode, RequestInstance, Settings, proposal::Kind,
+        Accepted, ApplyFleetSpec, FleetSpec, NotifierSpec, PoolProvider, PoolSpec, ProviderSpec,
+        RecordPurchase, RecordVerdict, RegisterNode, RejectionCode, RequestInstance, Settings,
+        proposal::Kind,
     },
 };
 use navarch_provider::Provider;
@@ -53,6 +54,12 @@ pub(crate) struct TestFleet {
     pub(crate) notifiers: Arc<Notifiers>,
     pub(crate) store: FleetStore,
     pub(crate) session: u64,
+}
+
+/// Returns a webhook that can be asked whether a node is drained.
+pub(crate) fn webhook() -> NotifierSpec {
+    let (r#type, drain_status_url) = ("webhook".to_owned(), "http://jobs.invalid".to_owned());
+    NotifierSpec { r#type, drain_status_url, ..NotifierSpec::default() }
 }
 
 /// Returns a pool at the provider `cloud`, with `auto_replace` enabled.

@@ -1,4 +1,4 @@
-//! Drain deadlines at feature level 2.
+//! Drain deadlines at feature levels 2 and 3.
 
 use crate::{
     node::model::Node,
@@ -11,6 +11,56 @@ use crate::{
     state::FleetState,
     time::LogTime,
 };
+
+/// How long level 3 leaves a lost machine alone without a workload system: 15 minutes.
+const LOST_LIMIT_MS: u64 = 900_000;
+
+/// Returns the drain request that an operation should have now at feature level 3.
+pub(crate) fn counted_drain(
+    state: &FleetState,
+    node: &Node,
+    operation: &Operation,
+    now: LogTime,
+) -> Option<DrainRequest> {
+    let drain = operation.drain?;
+    if operation.cause == Cause::Interruption
+        || (operation.awaits_drain() && drain.deadline.is_none())
+    {
+        return Some(drain);
+    }
+    Some(drain.counted(countdown_ms(state, node, operation, now), now))
+}
+
+/// Returns how long an operation lets jobs run at level 3, where it has one clock, or `None` while it
+/// may not end them at all.
+pub(crate) fn countdown_ms(
+    state: &FleetState,
+    node: &Node,
+    operation: &Operation,
+    now: LogTime,
+) -> Option<u64> {
+    let (has_fault, has_system) =
+        (state.has_confirmed_fault(node, now), state.has_workload_system(node));
+    let wait_ms = Some(state.repair_wait_ms(node));
+    let limit_ms = match operation.cause {
+        Cause::Operator => wait_ms,
+        Cause::Fault => node.faults().next().and(wait_ms),
+        Cause::Unreachable if has_system => wait_ms.filter(|_| has_fault),
+        Cause::Unreachable => Some(LOST_LIMIT_MS),
+        Cause::ScaleDown
+            if (has_fault && state.offers(node, Step::Terminate))
+                || !has_system
+                || state.spec_of(node).is_some_and(|spec| spec.retiring) =>
+        {
+            wait_ms
+        }
+        Cause::ScaleDown => state.drain_limit_ms(node).filter(|_| {
+            !state.instance_of(node).is_some_and(|one| state.is_needless_replacement(one))
+        }),
+        _ => state.own_limit_ms(node, operation, now).filter(|_| state.is_turn_running(operation)),
+    };
+    limit_ms.filter(|_| state.stop_reason(node, now).is_none())
+}
 
 /// Returns the deadline of an operation's drain, unless the drain is for a cloud interruption.
 pub(crate) fn current(
@@ -76,7 +126,7 @@ pub(crate) fn enforced(
     // Level 2 stores no deadline for these waits, because only the leader enforces them.
     let is_unstored = matches!(operation.cause, Cause::ScaleDown | Cause::Unreachable)
         && !state.has_workload_system(node);
-    let limit_ms = state.countdown_ms(node, operation, now).filter(|_| is_unstored);
+    let limit_ms = countdown_ms(state, node, operation, now).filter(|_| is_unstored);
     stored.or(limit_ms.map(|limit_ms| operation.created_at.plus_ms(limit_ms)))
 }
 

@@ -6,14 +6,19 @@ use super::{
     model::{Cause, Operation, Step},
 };
 use crate::{
-    compat::feature::Feature, node::model::Node, pool::mode::Mode,
-    scheduler::occupancy::removal::JobRule, state::FleetState, time::LogTime,
+    compat::{self, feature::Feature},
+    node::model::Node,
+    pool::mode::Mode,
+    rollout::model::RolloutState,
+    scheduler::occupancy::removal::JobRule,
+    state::FleetState,
+    time::LogTime,
 };
 
 /// The clocks behind the deadline of an operation's drain.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) struct Clocks {
-    /// The clock of the operation's own reason: a request, a loss, a scale-down or a rollout's turn.
+    /// The clock of the operation's own reason: a request, or a rollout's turn.
     pub(crate) own: DrainRequest,
     /// The clock of the node's faults, which outlasts operations.
     pub(crate) fault: DrainRequest,
@@ -58,7 +63,9 @@ impl FleetState {
             Some(operation) if self.supports(Feature::LeaderPlans) => {
                 self.counted_by_reason(node, operation, now)
             }
-            Some(operation) => (self.counted_drain(node, operation, now), Clocks::NONE),
+            Some(operation) => {
+                (compat::deadlines::counted_drain(self, node, operation, now), Clocks::NONE)
+            }
             None => {
                 (None, Clocks { fault: self.fault_clock(node).counted(None, now), ..Clocks::NONE })
             }
@@ -77,7 +84,7 @@ impl FleetState {
             let fault = clocks.fault.counted(None, now);
             return (operation.drain, Clocks { fault, ..Clocks::NONE });
         };
-        let own_ms = self.own_limit_ms(node, operation);
+        let own_ms = self.own_limit_ms(node, operation, now);
         let is_for_fault = self.is_ended_by_fault(node, operation, now);
         if node.lifecycle().clocks == Clocks::NONE {
             // A drain from before feature level 4 has only its deadline.
@@ -95,7 +102,11 @@ impl FleetState {
             clocks.fault = DrainRequest::until(None);
         }
         let may_repair = is_for_fault && !has_outgrown && self.may_repair_now(node, now);
-        let own = count(clocks.own, own_ms.filter(|_| self.stop_reason(node, now).is_none()));
+        let may_run = self.is_turn_running(operation) && self.stop_reason(node, now).is_none();
+        let own = match own_ms {
+            Some(limit_ms) => count(clocks.own, may_run.then_some(limit_ms)),
+            None => DrainRequest::until(None),
+        };
         let fault = count(clocks.fault, may_repair.then(|| self.repair_wait_ms(node)));
         let is_shown = is_for_fault || operation.cause == Cause::Fault;
         let applying = [Some(own), is_shown.then_some(fault)].into_iter().flatten();
@@ -103,6 +114,11 @@ impl FleetState {
         let drain =
             applying.min_by_key(|one| (one.deadline.is_none(), one.suspended_at, one.deadline));
         (drain, Clocks { own, fault })
+    }
+
+    /// Returns whether the operation's rollout is running, or it has none.
+    pub(crate) fn is_turn_running(&self, operation: &Operation) -> bool {
+        self.rollout_of(operation).is_none_or(|one| one.state == RolloutState::Running)
     }
 
     /// Returns whether a fault of the node is a reason for the operation to end its jobs.

@@ -67,7 +67,7 @@ impl FleetState {
         Some(CommandPermit::IfIdle {
             may_be_blind: step != Step::Run
                 && node.reports_gpu_processes()
-                && (self.has_workload_system(node) || self.expects_blind_agent(node)),
+                && (self.has_system_witness(node) || self.expects_blind_agent(node)),
             ends_wait: has_waited || is_passed_on || was_withdrawn(operation, command),
         })
     }

@@ -276,7 +276,9 @@ impl FleetState {
     /// its agent last reported. A workload scheduler can be queried directly.
     #[doc(hidden)]
     pub fn is_drained_when_lost(&self, node: &Node) -> bool {
-        self.has_webhook(node) || (self.is_watched(node) && !self.has_scheduler(node))
+        self.has_webhook(node)
+            || (self.is_watched(node) && !self.has_scheduler(node))
+            || self.has_logged_utilization(node)
     }
 
     /// Returns the configuration of the node's pool.
@@ -299,6 +301,12 @@ impl FleetState {
     /// Returns whether a drain of the node waits for its jobs.
     pub fn has_workload_system(&self, node: &Node) -> bool {
         self.notifier_of(node.pool.as_ref()).is_some_and(|spec| spec.is_workload_system())
+    }
+
+    /// Returns whether the node's workload system can say that it has no work.
+    #[doc(hidden)]
+    pub fn has_system_witness(&self, node: &Node) -> bool {
+        self.notifier_of(node.pool.as_ref()).is_some_and(|spec| spec.reports_work())
     }
 
     pub(crate) fn has_webhook(&self, node: &Node) -> bool {

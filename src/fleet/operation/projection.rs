@@ -107,7 +107,8 @@ impl FleetState {
                 drain.running_deadline().filter(|_| self.stop_reason(node, now).is_none())
             }
             _ if self.supports(Feature::Occupancy) => {
-                self.countdown_ms(node, operation, now).and(drain.running_deadline())
+                compat::deadlines::countdown_ms(self, node, operation, now)
+                    .and(drain.running_deadline())
             }
             _ => compat::deadlines::current(self, node, operation, now),
         }

@@ -55,7 +55,7 @@ impl FleetState {
                 }
                 None => self.overdue_replacement(node, operation, now),
             },
-            Step::Drain => drain_result(node, operation, now),
+            Step::Drain => self.drain_result(node, operation, now),
             Step::AwaitCloud if node.interruption(&self.settings, now).is_none() => {
                 // The wait succeeds only if the cloud's interruption occurred, not if withdrawn.
                 let has_passed = node.conditions().iter().any(|one| one.is_expired(now));
@@ -190,22 +190,32 @@ impl FleetState {
         (is_overdue && operation.state != OperationState::Blocked)
             .then(|| Transition::Block(unusable.reason.clone()))
     }
-}
 
-/// Returns the drain step's result, if any. A lost node's drain without a deadline is blocked after
-/// an hour, so that an operator decides whether the node's jobs are still running.
-fn drain_result(node: &Node, operation: &Operation, now: LogTime) -> Option<Transition> {
-    let SchedulingState::Draining(drain) = node.administrative else { return None };
-    let is_long = operation.started_at?.plus_ms(DRAIN_LIMIT_MS) <= now;
-    if drain.drained {
-        return Some(Transition::Conclude(StepResult::Succeeded, String::new()));
+    /// Returns the drain step's result, if any. A lost node's drain without a deadline is blocked
+    /// after a while, so that it gets a substitute and an operator decides about its jobs.
+    fn drain_result(&self, node: &Node, operation: &Operation, now: LogTime) -> Option<Transition> {
+        let SchedulingState::Draining(drain) = node.administrative else { return None };
+        let started_at = operation.started_at?;
+        if drain.drained {
+            return Some(Transition::Conclude(StepResult::Succeeded, String::new()));
+        }
+        if operation.cause != Cause::Unreachable
+            || drain.deadline.is_some()
+            || operation.state == OperationState::Blocked
+        {
+            return None;
+        }
+        // Without a workload system to ask, nothing shows when the jobs have ended.
+        let (wait_ms, why) =
+            if self.supports(Feature::LeaderPlans) && !self.has_system_witness(node) {
+                (self.settings.heartbeat_timeout_ms, "the lost node's jobs may still be running")
+            } else {
+                (
+                    DRAIN_LIMIT_MS,
+                    "the workload system has not reported the lost node as drained for an hour",
+                )
+            };
+        let remedy = "if its jobs are dead, run `navarch instance terminate --force`";
+        (started_at.plus_ms(wait_ms) <= now).then(|| Transition::Block(format!("{why}; {remedy}")))
     }
-    let is_stuck = operation.cause == Cause::Unreachable && is_long && drain.deadline.is_none();
-    (is_stuck && operation.state != OperationState::Blocked).then(|| {
-        Transition::Block(
-            "the workload system has not reported the lost node as drained for an hour; if its \
-             jobs are dead, run `navarch instance terminate --force`"
-                .to_owned(),
-        )
-    })
 }

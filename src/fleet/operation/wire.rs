@@ -203,7 +203,8 @@ impl FleetState {
         operation: &Operation,
         work: &str,
     ) -> (String, Option<LogTime>) {
-        let work = if work.is_empty() { "the node's work" } else { work };
+        let is_known = !work.is_empty();
+        let work = if is_known { work } else { "the node's work" };
         let own = operation.drain.and_then(|one| one.deadline);
         let deadline = self.operation_deadline(node, operation, self.log_time());
         let stop = own.filter(|_| deadline.is_none());
@@ -211,6 +212,10 @@ impl FleetState {
         let paused = paused.map(|one| format!("rollout {} is paused", one.id));
         let stop = stop.and_then(|_| self.stop_reason(node, self.log_time()).or(paused));
         let note = stop.map(|why| format!("; the drain's deadline is suspended: {why}"));
+        let note = note.or_else(|| {
+            let advice = self.deadline_advice(node).filter(|_| deadline.is_none() && is_known)?;
+            Some(format!("; {advice}"))
+        });
         let text = format!("waiting for {work} to end{}", note.unwrap_or_default());
         (text, deadline)
     }

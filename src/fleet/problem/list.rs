@@ -102,6 +102,10 @@ impl FleetState {
             ProblemKind::NodeHeld,
             ProblemKind::NodeNotReady,
         ];
+        for one in all.iter_mut().filter(|one| kept.contains(&one.subject)) {
+            one.is_hidden |=
+                matches!(one.kind, ProblemKind::NodeLost | ProblemKind::OperationBlocked);
+        }
         for one in all.iter_mut().filter(|one| failures.contains(&one.kind)) {
             let Some(node) = self.subject_node(one) else { continue };
             let mut keys = node.breaker_keys().filter(|key| open.contains(&key.problem_key()));
@@ -113,9 +117,7 @@ impl FleetState {
                 let HoldOwner::Rollout(id) = hold.owner else { return false };
                 stopped.get(&format!("rollout/{id}")).is_some_and(|all| all.contains(&node.id))
             });
-            one.is_hidden |= is_part
-                || (one.kind == ProblemKind::NoRepair && is_named_by_rollout)
-                || (one.kind == ProblemKind::NodeLost && kept.contains(&one.subject));
+            one.is_hidden |= is_part || (one.kind == ProblemKind::NoRepair && is_named_by_rollout);
         }
     }
 

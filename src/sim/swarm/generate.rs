@@ -247,6 +247,7 @@ fn add_setbacks(dice: &Dice, setup: &mut Setup, events: &mut Vec<Event>, is_upgr
     }
     setup.shared_nodes = !is_upgrade && setup.workloads == Workloads::Scheduler && dice.chance(50);
     setup.resets_one_gpu = setup.shared_nodes && dice.chance(50);
+    setup.mute_webhook = !is_upgrade && setup.workloads == Workloads::Webhook && dice.chance(40);
 }
 
 fn setup(dice: &Dice, is_long: bool) -> Setup {
@@ -266,6 +267,7 @@ fn setup(dice: &Dice, is_long: bool) -> Setup {
         waiting_agents: false,
         strict_resets: false,
         ignores_gpu_processes: false,
+        mute_webhook: false,
         shared_nodes: false,
         resets_one_gpu: false,
         job_gap: dice.pick(&[60, 600, 3_600]),

@@ -29,6 +29,9 @@ pub(crate) struct Setup {
     /// Whether the pools set `workload.ignore_gpu_processes`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) ignores_gpu_processes: bool,
+    /// Whether the webhook has no `drain_status_url`, so that it reports no jobs.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) mute_webhook: bool,
     /// Whether a job with one GPU has a neighbor, and the scheduler may know the GPUs of both.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) shared_nodes: bool,
@@ -183,10 +186,19 @@ impl Setup {
         self.shared_nodes && (self.is_kubernetes() || self.resets_one_gpu)
     }
 
+    /// Returns whether a workload system reports the jobs of a node.
+    pub(crate) fn reports_jobs(&self) -> bool {
+        self.workloads != Workloads::Absent && !self.mute_webhook
+    }
+
     /// Writes the configuration file and parses it as `navarch apply` does. No URL is ever called.
     pub(crate) fn spec(&self) -> Result<FleetSpec, SwarmError> {
         let notifier = match self.workloads {
             Workloads::Absent => "{type: noop}",
+            Workloads::Webhook if self.mute_webhook => {
+                "{type: webhook, webhook: {cordon_url: 'https://jobs.invalid/cordon', \
+                 uncordon_url: 'https://jobs.invalid/uncordon'}}"
+            }
             Workloads::Webhook => {
                 "{type: webhook, webhook: {cordon_url: 'https://jobs.invalid/cordon', \
                  uncordon_url: 'https://jobs.invalid/uncordon', drain_url: \

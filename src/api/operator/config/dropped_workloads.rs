@@ -77,7 +77,7 @@ fn find<'a>(fleet: &'a FleetState, wanted: &FleetSpec) -> BTreeMap<Option<&'a st
     let of_fleet = wanted.settings.as_ref().and_then(|settings| settings.notifier.as_ref());
     let mut losses = BTreeMap::new();
     for node in fleet.nodes().filter(|node| !node.is_gone()) {
-        let before = fleet.notifier_of(node.pool.as_ref()).filter(|one| waits_for_jobs(one));
+        let before = fleet.notifier_of(node.pool.as_ref()).filter(|one| one.reports_work());
         let Some(before) = before else { continue };
         let pool = node.pool.as_ref().map(|pool| pool.as_str());
         let (old, new) = (
@@ -141,12 +141,6 @@ fn is_at_risk(fleet: &FleetState, node: &Node) -> bool {
         || fleet.rollouts().any(|rollout| rollout.is_open() && rollout.claims(node.id.as_str()))
 }
 
-/// Returns whether the notifier can keep a drain waiting. A webhook needs a status URL for that.
-fn waits_for_jobs(notifier: &NotifierSpec) -> bool {
-    notifier.is_workload_system()
-        && (notifier.r#type != "webhook" || !notifier.drain_status_url.is_empty())
-}
-
 /// Returns whether `after` knows the same jobs as `before`. Another cluster would report that it has
 /// no such node, which completes a drain. A webhook at another address is simply asked again.
 fn is_same_system(before: &NotifierSpec, after: Option<&NotifierSpec>) -> bool {
@@ -156,7 +150,7 @@ fn is_same_system(before: &NotifierSpec, after: Option<&NotifierSpec>) -> bool {
         (spec.kubeconfig, spec.context)
     };
     after.is_some_and(|after| {
-        waits_for_jobs(after)
+        after.reports_work()
             && after.r#type == before.r#type
             && cluster(after) == cluster(before)
             && slurm_url(after) == slurm_url(before)

@@ -1,15 +1,13 @@
 //! Describes a pool's repairs and other node operations, and its machines that are in maintenance
 //! or only monitored (observe mode), from feature level 2 on.
 
-use navarch_fleet::{Cause, FleetState, LogTime, Now, OperationState, Pool, RolloutState, Step};
+use navarch_fleet::{Cause, FleetState, LogTime, Now, OperationState, Pool, RolloutState};
 use navarch_proto::api::{Finding, OperationInfo, RolloutInfo};
 use navarch_rollout::progress;
 use navarch_scaling::ScaleDownPlan;
 use navarch_store::liveness::Liveness;
 
-use navarch_util::plural;
-
-use super::lines::{deadline, finding};
+use super::lines::finding;
 use crate::operator::pool::scale_pool::awaited_node;
 
 /// The maximum number of operations that are listed.
@@ -34,7 +32,6 @@ pub(super) fn findings(fleet: &FleetState, pool: &Pool, clocks: Now) -> Vec<Find
         finding("operation", text)
     });
     let mut findings = rollouts(fleet, name, clocks);
-    findings.extend(drains_for_processes(fleet, pool, now));
     findings.extend(listed);
     if let more @ 1.. = operations.len().saturating_sub(MAX_OPERATIONS) {
         let text = format!("{more} more; see `navarch operation list --pool {name}`");
@@ -56,29 +53,6 @@ pub(super) fn findings(fleet: &FleetState, pool: &Pool, clocks: Now) -> Vec<Find
         findings.push(finding("observe mode", text));
     }
     findings
-}
-
-/// Says how long a scale-down waits for GPU processes, and which keys change that.
-fn drains_for_processes(fleet: &FleetState, pool: &Pool, now: LogTime) -> Option<Finding> {
-    let own = fleet.operations().filter(|(node, _)| node.pool.as_ref() == Some(&pool.name));
-    let waiting = own.filter(|(node, one)| {
-        one.cause == Cause::ScaleDown
-            && one.step() == Some(Step::Drain)
-            && fleet.counts_gpu_processes(node)
-    });
-    let deadlines: Vec<_> =
-        waiting.map(|(node, one)| fleet.drain_deadline(node, one, now)).collect();
-    let count = Some(deadlines.len()).filter(|count| *count > 0)?;
-    let end = match deadlines.iter().flatten().min() {
-        Some(first) => format!("the first {}", deadline(*first, now)),
-        None => "no deadline is running".to_owned(),
-    };
-    let text = format!(
-        "{count} draining {} until no process uses the GPUs; {end}. `workload.drain_deadline` \
-         limits the wait, and `workload.ignore_gpu_processes: true` disregards the processes",
-        plural(count, "machine stays", "machines stay")
-    );
-    Some(finding("scale-down", text))
 }
 
 /// Lists the pool's current rollouts, and its last automatic one if that was not completed.

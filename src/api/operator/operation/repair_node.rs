@@ -80,10 +80,13 @@ pub(crate) fn preview_repair(
     fleet.check_repair_request(node, Step::of_repair(action), now)?;
     Ok(match crate::operator::instance::adopt_mode::suspension(fleet) {
         Some(why) => format!("{name} would be requested, but would not start: {why}"),
-        None => format!(
-            "{name} would be requested at once, and would wait up to {} for jobs",
-            navarch_config::format_millis(fleet.repair_wait_ms(node))
-        ),
+        None => {
+            let wait = match fleet.request_wait_ms(node, now) {
+                Some(ms) => format!("up to {} for jobs", navarch_config::format_millis(ms)),
+                None => "for jobs without a deadline".to_owned(),
+            };
+            format!("{name} would be requested at once, and would wait {wait}")
+        }
     })
 }
 

@@ -215,6 +215,10 @@ async fn scale_down_preview_reports_which_nodes_are_in_maintenance() {
 #[tokio::test(flavor = "current_thread")]
 async fn resuming_a_pool_warns_about_drain_deadlines_that_passed_during_the_pause() {
     let store = above_target("");
+    let mut spec = (**store.view().fleet.spec().unwrap()).clone();
+    spec.pools[0].workload.get_or_insert_default().drain_deadline_ms = 3_600_000;
+    let apply = navarch_proto::fleet::ApplyFleetSpec { spec: Some(spec), ..Default::default() };
+    accept(&store, Kind::ApplyFleetSpec(apply));
     let operation_id = request(&store, "m2", "operator", "replace");
     for (step, change) in [("launch-replacement", Change::Skip), ("drain", Change::Start)] {
         let (node_id, step, change) = ("m2".to_owned(), step.to_owned(), change.into());

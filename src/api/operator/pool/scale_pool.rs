@@ -69,7 +69,10 @@ pub(crate) fn outlook(
     ScalePoolResponse {
         pool: None,
         surplus: plan.removals().into_iter().map(line).collect(),
-        warning: growth.or_else(|| removal_caveat(fleet, &request.name, &plan)).unwrap_or_default(),
+        warning: growth
+            .or_else(|| removal_caveat(fleet, &request.name, &plan))
+            .or_else(|| plan.why_kept(fleet))
+            .unwrap_or_default(),
     }
 }
 

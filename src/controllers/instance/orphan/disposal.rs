@@ -1,11 +1,20 @@
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    cell::OnceCell,
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
-use navarch_fleet::{Cause, FleetState, Gate, INSTANCE_LABEL, LogTime, Node, NodeId, Step};
+use navarch_fleet::{
+    Cause, EventKind, FleetState, Gate, INSTANCE_LABEL, LogTime, Node, NodeId, PoolName, Step,
+};
 use navarch_proto::fleet::{CreateOperation, RecordOrphan, proposal::Kind};
 use navarch_provider::{Machine, labels};
 use navarch_store::liveness::Liveness;
 
-use crate::{compat, instance::ownership::label, scheduler::schedulers::Schedulers};
+use crate::{
+    compat, instance::ownership::label, notify::event_mapping::node_of,
+    scheduler::schedulers::Schedulers,
+};
 
 /// The pool name recorded for an orphan that has no pool label.
 const NO_POOL: &str = "orphans";
@@ -19,6 +28,8 @@ pub(super) struct Disposal<'a> {
     gate: Gate<'a>,
     /// Standalone nodes, keyed by the instance label that their agent reports.
     by_instance: BTreeMap<String, &'a Arc<Node>>,
+    /// The lost nodes whose records have expired, according to the event log.
+    expired: OnceCell<BTreeSet<&'a str>>,
 }
 
 /// The reason an orphaned machine cannot be terminated yet.
@@ -40,7 +51,15 @@ impl<'a> Disposal<'a> {
     ) -> Self {
         let named = |node: &'a Arc<Node>| Some((node.label(INSTANCE_LABEL)?, node));
         let by_instance = fleet.nodes().filter(is_standalone).filter_map(named).collect();
-        Self { fleet, schedulers, liveness, now, gate: fleet.gate(now), by_instance }
+        Self {
+            fleet,
+            schedulers,
+            liveness,
+            now,
+            gate: fleet.gate(now),
+            by_instance,
+            expired: OnceCell::new(),
+        }
     }
 
     /// Returns the standalone node that runs on `machine`, if any.
@@ -78,7 +97,7 @@ impl<'a> Disposal<'a> {
             let instance = label(machine, labels::INSTANCE).unwrap_or_default();
             let names = [machine.id.as_str(), machine.name.as_str(), instance];
             let work = self.schedulers.work_without_node(fleet, pool, &names, self.now.as_ms());
-            return work.map(Obstacle::Kept);
+            return work.or_else(|| self.expired_node(pool, &names)).map(Obstacle::Kept);
         };
         if let Some(why) = self.hold(node).or_else(|| self.possible_work(node)) {
             return Some(Obstacle::Kept(why));
@@ -109,6 +128,29 @@ impl<'a> Disposal<'a> {
                 .filter(|_| !compat::orphans::trusts_drain(fleet))
         };
         denial.map(|denial| denial.reason).or_else(work).map(Obstacle::Kept)
+    }
+
+    /// Returns a message if the machine's node was lost until its record expired, and no scheduler
+    /// knows its jobs. That the record is gone does not show that they are.
+    fn expired_node(&self, pool: &str, names: &[&str]) -> Option<String> {
+        let fleet = self.fleet;
+        let notifier = fleet.notifier_of(PoolName::new(pool).ok().as_ref());
+        if notifier.is_some_and(|spec| spec.is_scheduler()) {
+            return None;
+        }
+        let expired = self.expired.get_or_init(|| {
+            let events = fleet.events_since(0, usize::MAX).filter(|event| {
+                event.kind == EventKind::NodeForgotten.as_str()
+                    && event.actor == "controller:retention"
+                    && event.changes.iter().all(|change| change.before != "terminated")
+            });
+            events.filter_map(|event| node_of(event)).collect()
+        });
+        let id = names.iter().find(|name| expired.contains(**name))?;
+        Some(format!(
+            "the machine's node {id} was lost, and may still run jobs; start its agent, or \
+             terminate the machine at its provider"
+        ))
     }
 
     /// Returns a message if `machine` is a duplicate that may run its instance's node. If the node

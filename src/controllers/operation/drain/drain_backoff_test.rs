@@ -1,6 +1,4 @@
-use navarch_proto::fleet::{
-    AcceptDrain, DrainNode, NotifierSpec, RefuseDrain, ScalePool, proposal::Kind,
-};
+use navarch_proto::fleet::{AcceptDrain, DrainNode, RefuseDrain, ScalePool, proposal::Kind};
 
 use super::*;
 use crate::{
@@ -10,7 +8,7 @@ use crate::{
 
 fn world() -> TestFleet {
     let mut whole = spec(vec![pool("a", 0, 5)]);
-    let notifier = NotifierSpec { r#type: "webhook".to_owned(), ..NotifierSpec::default() };
+    let notifier = crate::testing::webhook();
     whole.settings.get_or_insert_default().notifier = Some(notifier);
     let world = TestFleet::with_spec(whole);
     world.running("i1", "a");

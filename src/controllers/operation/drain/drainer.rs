@@ -115,7 +115,10 @@ impl Drainer {
             Ok(Answer::Status(DrainStatus { drained, message })) => {
                 record(if drained { Occupancy::Free } else { busy(&message) });
                 let seen = self.liveness.observe(&fleet, &node, answered_at);
-                let why = format!("the workload system reported the node as drained: {message}");
+                let why = match fleet.has_system_witness(&node) {
+                    true => &format!("the workload system reported the node as drained: {message}"),
+                    false => why_free(&fleet, &self.liveness, &node),
+                };
                 conclude(&fleet, &node, &seen, why.trim_end_matches([':', ' ']), answered_at)
             }
             Err(NotifyError::Refused(words)) if !is_accepted(&node) => Some(refuse(&node, &words)),
@@ -150,10 +153,7 @@ impl Drainer {
             return Some(finish(node, "the node is lost, so the drain has nothing to wait for"));
         }
         let seen = self.liveness.observe(fleet, node, now);
-        let why = match fleet.has_agent_witness(node) {
-            true => "no GPU process counts as work",
-            false => "no workload system is configured, so the drain has nothing to wait for",
-        };
+        let why = why_free(fleet, &self.liveness, node);
         // Only a new answer from the workload system finishes a drain.
         let awaits_answer = workloads == Workloads::Notified
             && seen.occupancy == Occupancy::Free
@@ -177,6 +177,19 @@ impl Drainer {
 /// Returns whether the node's drain is unfinished, or an operation may still depend on its result.
 fn is_followed(fleet: &FleetState, node: &Node) -> bool {
     matches!(node.administrative, SchedulingState::Draining(one) if !compat::drainer::is_final(fleet, one))
+}
+
+/// Says why a node is free, if no workload system reports its work.
+fn why_free(fleet: &FleetState, liveness: &Liveness, node: &Node) -> &'static str {
+    if fleet.has_agent_witness(node) {
+        "no GPU process counts as work"
+    } else if fleet.is_judged_by_utilization(node) && liveness.gpu_use(fleet, node).is_some() {
+        "the GPUs are idle"
+    } else if fleet.has_workload_system(node) {
+        "the webhook has no drain_status_url, so the drain has nothing to wait for"
+    } else {
+        "no workload system is configured, so the drain has nothing to wait for"
+    }
 }
 
 fn is_finished(node: &Node) -> bool {

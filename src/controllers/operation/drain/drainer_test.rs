@@ -13,7 +13,7 @@ fn world(notifier: &str) -> TestFleet {
 
 fn world_at(level: u32, notifier: &str) -> TestFleet {
     let mut whole = spec(vec![pool("a", 0, 5)]);
-    let notifier = NotifierSpec { r#type: notifier.to_owned(), ..NotifierSpec::default() };
+    let notifier = NotifierSpec { r#type: notifier.to_owned(), ..crate::testing::webhook() };
     whole.settings.get_or_insert_default().notifier = Some(notifier);
     let world = TestFleet::at_level(level, whole);
     world.running("i1", "a");

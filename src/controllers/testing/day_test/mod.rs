@@ -8,9 +8,9 @@ use std::{collections::BTreeMap, time::Duration};
 use navarch_proto::{
     api::{HealthStatus, NodeCommandType},
     fleet::{
-        Autoscaling, DrainNode, ForgetNode, NotifierSpec, PoolProvider, PoolSpec, ProviderSpec,
-        QueueCommand, Reactive, RecordVerdict, RejectionCode, RetryPool, ScalePool, Settings,
-        TerminateInstance, UncordonNode, autoscaling::Strategy, proposal::Kind,
+        Autoscaling, DrainNode, ForgetNode, PoolProvider, PoolSpec, ProviderSpec, QueueCommand,
+        Reactive, RecordVerdict, RejectionCode, RetryPool, ScalePool, Settings, TerminateInstance,
+        UncordonNode, autoscaling::Strategy, proposal::Kind,
     },
 };
 use navarch_store::Author;
@@ -52,7 +52,7 @@ fn spec() -> navarch_proto::fleet::FleetSpec {
     };
     let silent = PoolSpec { workload: elastic.workload.clone(), ..pool("silent", 3, 4) };
     let no_capacity = PoolSpec { instance_type: "l4-1x".to_owned(), ..pool("sold-out", 0, 1) };
-    let webhook = NotifierSpec { r#type: "webhook".to_owned(), ..NotifierSpec::default() };
+    let webhook = crate::testing::webhook();
     let cloud = ProviderSpec {
         name: "cloud".to_owned(),
         r#type: "fake".to_owned(),

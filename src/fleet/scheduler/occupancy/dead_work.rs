@@ -161,7 +161,10 @@ impl FleetState {
                 .any(|repair| self.offers(node, self.goal_for(node, Step::of_repair(repair))));
         let limit_ms = match self.spec_of(node).and_then(|spec| spec.workload.as_ref()) {
             Some(one) if one.fatal_deadline_ms > 0 => one.fatal_deadline_ms,
-            Some(one) if one.keeps_dead_jobs || one.drain_deadline_ms > 0 => return None,
+            Some(one) if one.keeps_dead_jobs => return None,
+            Some(one) if one.drain_deadline_ms > 0 && !self.supports(Feature::LeaderPlans) => {
+                return None;
+            }
             _ => FATAL_DEADLINE_MS,
         };
         applies.then_some(limit_ms)

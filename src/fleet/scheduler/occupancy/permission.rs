@@ -7,17 +7,13 @@ use crate::{
     node::model::Node,
     operation::{
         hold::DrainRequest,
-        model::{Cause, Operation, Step},
+        model::{Cause, Operation},
         projection::DRAIN_LIMIT_MS,
     },
-    rollout::model::RolloutState,
+    problem::model::Problem,
     state::FleetState,
     time::LogTime,
 };
-
-/// How long a lost machine that may run jobs is left alone without a workload system: 15 minutes,
-/// like a machine that does not respond to its scheduler.
-const LOST_LIMIT_MS: u64 = 900_000;
 
 /// Shows that jobs on a node may be evicted once a deadline has passed.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -112,74 +108,56 @@ impl FleetState {
         }
     }
 
-    /// Returns the drain request that an operation should have now at feature level 3.
-    pub(crate) fn counted_drain(
-        &self,
-        node: &Node,
-        operation: &Operation,
-        now: LogTime,
-    ) -> Option<DrainRequest> {
-        let drain = operation.drain?;
-        if operation.cause == Cause::Interruption
-            || (operation.awaits_drain() && drain.deadline.is_none())
-        {
-            return Some(drain);
-        }
-        Some(drain.counted(self.countdown_ms(node, operation, now), now))
-    }
-
-    /// Returns how long the repair of a node waits for working jobs.
-    #[doc(hidden)]
-    pub fn repair_wait_ms(&self, node: &Node) -> u64 {
+    /// Returns how long the repair of a fault waits for working jobs.
+    pub(crate) fn repair_wait_ms(&self, node: &Node) -> u64 {
         self.drain_limit_ms(node).unwrap_or(DRAIN_LIMIT_MS)
     }
 
-    /// Returns how long an operation lets jobs run below feature level 4, where it has one clock, or
-    /// `None` while it may not end them at all.
-    pub(crate) fn countdown_ms(
+    /// Returns how long a repair that an operator requests waits for working jobs, if there is a limit.
+    #[doc(hidden)]
+    pub fn request_wait_ms(&self, node: &Node, now: LogTime) -> Option<u64> {
+        self.drain_limit_ms(node).or(self.has_confirmed_fault(node, now).then_some(DRAIN_LIMIT_MS))
+    }
+
+    /// Returns how long an operation lets jobs run for its own reason. On a healthy machine, only a
+    /// limit that the user has set applies.
+    pub(crate) fn own_limit_ms(
         &self,
         node: &Node,
         operation: &Operation,
         now: LogTime,
     ) -> Option<u64> {
-        let has_fault = self.has_confirmed_fault(node, now);
-        let is_for_fault = match operation.cause {
-            Cause::Fault => node.faults().next().is_some(),
-            Cause::Unreachable => has_fault && self.has_workload_system(node),
-            Cause::ScaleDown => has_fault && self.offers(node, Step::Terminate),
-            _ => false,
-        };
-        let limit_ms = is_for_fault.then(|| self.repair_wait_ms(node));
-        let limit_ms = limit_ms.or_else(|| self.own_limit_ms(node, operation));
-        limit_ms.filter(|_| self.stop_reason(node, now).is_none())
-    }
-
-    /// Returns how long an operation lets jobs run for its own reason, whatever faults the node has.
-    pub(crate) fn own_limit_ms(&self, node: &Node, operation: &Operation) -> Option<u64> {
-        let has_system = self.has_workload_system(node);
         match operation.cause {
-            Cause::Operator => Some(self.repair_wait_ms(node)),
-            Cause::Unreachable => (!has_system).then_some(LOST_LIMIT_MS),
-            Cause::ScaleDown
-                if !has_system || self.spec_of(node).is_some_and(|spec| spec.retiring) =>
-            {
-                Some(self.repair_wait_ms(node))
-            }
-            Cause::ScaleDown => self.drain_limit_ms(node).filter(|_| {
-                !self.instance_of(node).is_some_and(|one| self.is_needless_replacement(one))
-            }),
+            Cause::Operator => self.request_wait_ms(node, now),
             Cause::Planned => {
-                let rollout = self.rollout_of(operation)?;
-                Some(rollout.spec.drain_deadline_ms)
-                    .filter(|ms| *ms > 0 && rollout.state == RolloutState::Running)
+                Some(self.rollout_of(operation)?.spec.drain_deadline_ms).filter(|ms| *ms > 0)
             }
             Cause::Interruption
+            | Cause::ScaleDown
+            | Cause::Unreachable
             | Cause::Fault
             | Cause::Orphan
             | Cause::Preflight
             | Cause::NotJoined
             | Cause::Check => None,
         }
+    }
+
+    /// Names the key or flag that sets a deadline for a drain that has none, if there is one.
+    #[doc(hidden)]
+    pub fn deadline_advice(&self, node: &Node) -> Option<String> {
+        let command = |verb, id| format!("`{} --deadline DURATION`", Problem::command(verb, id));
+        let terminate = || Some(command("instance terminate", self.instance_of(node)?.id.as_str()));
+        let drain = node.operation().and_then(|one| Some((one.cause, one.drain?.deadline)));
+        let setting = match drain {
+            _ if node.operator_deadline().is_some() => return None,
+            None if self.has_scheduler(node) => command("drain", node.id.as_str()),
+            None | Some((Cause::ScaleDown | Cause::Unreachable, None)) => terminate()?,
+            Some((Cause::Operator, None)) => "`scheduler.drain_deadline`".to_owned(),
+            Some((Cause::Planned, None)) => "a rollout's `--deadline`".to_owned(),
+            Some(_) => return None,
+        };
+        Some(format!("{setting} sets a deadline"))
     }
 }
 

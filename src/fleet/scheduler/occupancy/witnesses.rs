@@ -13,8 +13,9 @@ use crate::{
 pub const GPU_PROCESSES_LABEL: &str = "navarch.gpu-processes";
 /// How long a witness's answer shows that a node is free, in milliseconds.
 pub const FRESH_MS: u64 = 10_000;
-/// After this time without GPU utilization, a scale-down does not count a process as work.
-const IDLE_AFTER_SECONDS: u64 = 600;
+/// After this time without GPU utilization, a machine counts as idle. A job's GPUs are also unused
+/// for a while when it loads or saves.
+pub const IDLE_AFTER_SECONDS: u64 = 600;
 
 /// Whether a node has work.
 #[derive(Clone, Debug, PartialEq)]
@@ -143,7 +144,8 @@ impl FleetState {
             let occupancy = Occupancy::Free;
             return Observed { occupancy, at, grace_ends, is_dead: false, obstacle: None };
         }
-        let by_agent = self.agent_answer(node, agent, system.is_some(), now);
+        let has_system = system.is_some() && self.has_system_witness(node);
+        let by_agent = self.agent_answer(node, agent, has_system, now);
         let system = system.unwrap_or_else(|| Testimony::new(Occupancy::Free, now));
         let by_system = match system.occupancy {
             Occupancy::Free if !node.is_fresh(system.asked_at, system.answered_at, now) => {
@@ -179,11 +181,33 @@ impl FleetState {
     /// workload system keeps jobs off a node that has not passed its preflight check.
     #[doc(hidden)]
     pub fn counts_gpu_processes(&self, node: &Node) -> bool {
-        let workload = self.spec_of(node).and_then(|spec| spec.workload.as_ref());
         self.has_operations()
-            && !workload.is_some_and(|one| one.ignores_gpu_processes)
+            && !self.ignores_gpu_processes(node)
             && (!self.is_unused(node) || !self.has_workload_system(node))
             && node.reports_gpu_processes()
+    }
+
+    fn ignores_gpu_processes(&self, node: &Node) -> bool {
+        let workload = self.spec_of(node).and_then(|spec| spec.workload.as_ref());
+        workload.is_some_and(|one| one.ignores_gpu_processes)
+    }
+
+    /// Returns whether only the utilization of its GPUs can show that the node has work, as with the
+    /// Go daemon. An agent of Navarch lists the processes, unless its GPUs are simulated.
+    #[doc(hidden)]
+    pub fn is_judged_by_utilization(&self, node: &Node) -> bool {
+        !node.has_current_agent()
+            && !node.reports_gpu_processes()
+            && self.supports(Feature::LeaderPlans)
+            && !self.has_system_witness(node)
+            && !self.ignores_gpu_processes(node)
+    }
+
+    /// Returns whether the node is judged by its utilization, and the log has a value of it.
+    #[doc(hidden)]
+    pub fn has_logged_utilization(&self, node: &Node) -> bool {
+        self.is_judged_by_utilization(node)
+            && self.last_seen(node.number).is_some_and(|seen| seen.utilization.is_some())
     }
 
     /// Returns whether the agent is a witness now. Even if the pool ignores GPU processes, it runs no
@@ -201,7 +225,7 @@ impl FleetState {
     /// Returns whether a scale-down may end the node's GPU processes because they have long been idle.
     #[doc(hidden)]
     pub fn are_processes_idle(&self, node: &Node, report: &GpuProcesses) -> bool {
-        report.idle_seconds >= IDLE_AFTER_SECONDS && !self.has_workload_system(node)
+        report.idle_seconds >= IDLE_AFTER_SECONDS && !self.has_system_witness(node)
     }
 
     /// Returns whether the leader needs recent reports of the node's GPU processes.
@@ -239,7 +263,8 @@ impl FleetState {
         let sees_work = !is_silent
             && agent.report.as_ref().is_some_and(|(report, _)| report.in_use)
             && self.counts_gpu_processes(node);
-        let is_witness = sees_work || self.is_agent_asked(node);
+        let is_metered = agent.report.is_some() && self.is_judged_by_utilization(node);
+        let is_witness = sees_work || is_metered || self.is_agent_asked(node);
         if !is_witness || (is_silent && has_system) {
             return None;
         }
@@ -268,7 +293,10 @@ impl FleetState {
         let is_removal = node.operation().is_some_and(|one| one.cause == Cause::ScaleDown)
             && node.operator_hold().is_none_or(|hold| hold.drain.is_none());
         let is_idle = is_removal && self.are_processes_idle(node, report);
-        if report.in_use && !is_idle {
+        if report.in_use && is_metered {
+            let id = "any work that has used the GPUs in the last 10 minutes".to_owned();
+            Some((Occupancy::Busy(vec![JobRecord { id, ..JobRecord::default() }]), *at))
+        } else if report.in_use && !is_idle {
             Some((Occupancy::Busy(jobs(&report.processes)), *at))
         } else if !node.is_fresh(*at, *at, now) {
             unknown(pending)

@@ -39,8 +39,6 @@ const MAX_COUNT: u32 = 1_000_000;
 /// Default and maximum TTL of reported queue metrics.
 const DEFAULT_TTL_MS: u64 = 300_000;
 const MAX_TTL_MS: u64 = 3_600_000;
-/// Default drain deadline: one hour.
-const DRAIN_DEADLINE_MS: u64 = 3_600_000;
 /// Default time for which the autoscaler leaves a manually set pool size unchanged: one hour.
 const HOLD_MS: u64 = 3_600_000;
 
@@ -216,7 +214,7 @@ fn fail(mark: &Section<'_>, names: &Names) -> Option<Step> {
 fn drain(mark: &Section<'_>, names: &Names) -> Option<Step> {
     let drain = mark.section("drain", &["pool", "nodes", "percent", "deadline"])?;
     let choice = read_choice(&drain, names);
-    let deadline_ms = drain.duration_ms("deadline", Zero::Allowed).unwrap_or(DRAIN_DEADLINE_MS);
+    let deadline_ms = drain.duration_ms("deadline", Zero::Allowed).unwrap_or(0);
     Some(Step::Drain(choice?, deadline_ms))
 }
 

@@ -110,7 +110,10 @@ impl Oracle {
         let is_lost = match world.setup.workloads {
             // A webhook is asked only about nodes.
             Workloads::Webhook if history.is_none() || machine.has_node => false,
-            Workloads::Absent | Workloads::Webhook => has_passed(machine.heartbeat_at + LOST),
+            // An agent's silence does not show that the job has stopped.
+            Workloads::Absent | Workloads::Webhook => {
+                self.is_below_level_4 && has_passed(machine.heartbeat_at + LOST)
+            }
             Workloads::Scheduler => has_passed(machine.reachable_at + LOST),
         };
         let mut notices = machine.notices.iter().filter(|one| one.is_expected(world.now));
@@ -125,18 +128,22 @@ impl Oracle {
 
     /// Returns whether one of the machine's witnesses has had the time to report `job`.
     pub(super) fn is_witnessed(&self, machine: &Machine, job: Job, world: &World) -> bool {
-        let has_system = world.setup.workloads != Workloads::Absent;
+        let has_system = world.setup.reports_jobs();
         // Before the preflight check has passed, a workload system keeps jobs off the node.
         let is_unused = self.histories.get(&machine.number).is_some_and(|one| one.awaits_preflight)
-            && (has_system || !machine.has_live_agent(world.now));
-        let is_agent_witness =
-            !machine.has_old_agent && !world.setup.ignores_gpu_processes && !is_unused;
+            && (world.setup.workloads != Workloads::Absent || !machine.has_live_agent(world.now));
+        // An old agent lists no processes, but reports the utilization.
+        let sees_job = !machine.has_old_agent || !(has_system || self.is_below_level_4);
+        let is_agent_witness = sees_job && !world.setup.ignores_gpu_processes && !is_unused;
         // A workload system answers for a silent agent. Without one, the last heartbeat counts once
         // the agent is lost.
         let by_agent = match machine.has_live_agent(world.now) {
             false if has_system => false,
             false if machine.heartbeat_at + REACTION <= world.now => machine.reported_process,
-            _ => job.uses_gpus && job.since + FRESH < world.now,
+            _ => {
+                let is_reported = !machine.has_old_agent || job.since < machine.heartbeat_at;
+                job.uses_gpus && job.since + FRESH < world.now && is_reported
+            }
         };
         (is_agent_witness && by_agent)
             || (has_system && job.listed_at.saturating_add(FRESH) < world.now)
@@ -211,7 +218,7 @@ fn running_terms(
     let halted_in_boot = machine.halted_in_boot.filter(|_| fleet.level() >= 4);
     let is_dead = [machine.stopped_in_boot, halted_in_boot].contains(&Some(machine.boots))
         && world.has_scheduler()
-        && configured.is_none()
+        && (configured.is_none() || fleet.level() >= 4)
         && node.maintenance_since().is_none();
     let mut terms =
         Vec::from_iter((is_dead && has_fault && may_repair).then_some((Reason::StoppedGpu, FATAL)));
@@ -227,13 +234,17 @@ fn running_terms(
     let is_manual = was_marked && operation.cause == Cause::Operator && may_run;
     terms.extend((is_manual || (has_fault && may_repair)).then_some((Reason::Fault, limit)));
     let own = match operation.cause {
-        Cause::Operator => (machine.request.is_some() && may_run).then_some(limit),
+        Cause::Operator => {
+            let has_limit = configured.is_some() || has_fault || fleet.level() < 4;
+            (machine.request.is_some() && may_run && has_limit).then_some(limit)
+        }
         Cause::Planned => {
             let rollout =
                 controls.rollout.as_ref().filter(|one| is_old || one.stopped_at.is_none());
             let seconds = rollout.and_then(|one| one.order.deadline).filter(|_| may_repair);
             seconds.map(|seconds| u64::from(seconds) * SECOND)
         }
+        Cause::ScaleDown if fleet.level() >= 4 => None,
         Cause::ScaleDown if world.setup.workloads == Workloads::Absent => may_run.then_some(limit),
         Cause::ScaleDown => configured.filter(|_| may_run),
         _ => None,
@@ -262,7 +273,7 @@ pub(super) fn keeps_dead_job(
             .iter()
             .any(|one| is_stopping(one.xid, one.reported_at) && !one.is_overridden)
         && world.has_scheduler()
-        && setup.drain_deadline.is_none()
+        && (setup.drain_deadline.is_none() || fleet.level() >= 4)
         && (setup.auto_replace
             || (world.setup.agent_repairs && setup.repairs.contains(&Remedy::Reboot)))
         && machine.hold.is_none()

@@ -132,6 +132,8 @@ pub(crate) struct Oracle {
     largest: BTreeMap<usize, usize>,
     /// The last time at which the feature level was below 2.
     below_level_2_at: u64,
+    /// Whether the feature level was below 4 at the last check.
+    is_below_level_4: bool,
     /// The start time of each current condition that is a violation if it lasts too long.
     since: BTreeMap<(Invariant, String), u64>,
     /// The machines that were draining for a rollout at the last check.
@@ -182,6 +184,7 @@ impl Oracle {
 
     fn remember(&mut self, world: &mut World, fleet: &FleetState) {
         let now = world.now;
+        self.is_below_level_4 = fleet.level() < 4;
         if fleet.level() < 2 {
             self.below_level_2_at = now;
         }

@@ -1,6 +1,6 @@
 //! The invariants about states that must not occur, or must not persist.
 
-use navarch_fleet::{FleetState, RolloutState, Step};
+use navarch_fleet::{FleetState, Problem, ProblemKind, RolloutState, Step};
 use navarch_proto::api::NodeStatus;
 
 use super::{
@@ -72,7 +72,7 @@ impl Oracle {
             }
             for pool in (0..world.pools.len()).filter(|pool| !is_stopped(world, fleet, *pool)) {
                 findings.extend(self.exceeds_budget(world, fleet, pool));
-                lasting.extend(has_surplus(world, fleet, pool));
+                lasting.extend(has_surplus(world, fleet, pool, displays));
                 lasting.extend(is_short(world, fleet, pool));
                 lasting.extend(ignores_queue(world, fleet, pool));
                 lasting.extend(super::rollouts::is_stalled(world, fleet, pool));
@@ -319,7 +319,14 @@ fn ignores_queue(world: &World, fleet: &FleetState, pool: usize) -> Option<Findi
     is_ignored.then(|| (Invariant::PoolsRecover, message()))
 }
 
-fn has_surplus(world: &World, fleet: &FleetState, pool: usize) -> Option<Finding> {
+/// Finds a pool above its target. If nothing keeps new work away, a working machine may stay, but then
+/// the operator must be told.
+fn has_surplus(
+    world: &World,
+    fleet: &FleetState,
+    pool: usize,
+    displays: &Displays<'_>,
+) -> Option<Finding> {
     let is_idle = |machine: &&Machine| machine.job.is_none();
     let usable = world.members(pool).filter(|machine| {
         // A machine does not count as surplus once a rollout has launched its replacement.
@@ -332,7 +339,17 @@ fn has_surplus(world: &World, fleet: &FleetState, pool: usize) -> Option<Finding
             && (is_idle(machine) || world.accepts_work(machine, fleet))
     });
     let message = || format!("{} has had more machines in service than it needs", pool_name(pool));
-    (usable.count() > wanted(world, fleet, pool)).then(|| (Invariant::MachinesAreUsed, message()))
+    let usable: Vec<_> = usable.collect();
+    let is_surplus = usable.len() > wanted(world, fleet, pool);
+    let is_explained = || {
+        let subject = format!("pool/{}", pool_name(pool));
+        let is_listed = |one: &Problem| one.kind == ProblemKind::Waiting && one.subject == subject;
+        world.setup.workloads == Workloads::Absent
+            && usable.iter().filter(|one| is_idle(one)).count()
+                <= world.setup.pools[pool].spares as usize
+            && displays.problems().iter().any(is_listed)
+    };
+    (is_surplus && !is_explained()).then(|| (Invariant::MachinesAreUsed, message()))
 }
 
 fn is_short(world: &World, fleet: &FleetState, pool: usize) -> Option<Finding> {

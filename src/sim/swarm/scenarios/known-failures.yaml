@@ -360,3 +360,16 @@ events: [
   {at: 1260, target: 6, fault: {kind: dark-rack, lasts: 2400}},
   {at: 3659, target: 11, fault: {kind: scheduler-outage, lasts: 960}},
   ]
+---
+# outages-page: a rack that became unreachable at level 1 gets no breaker after the rise
+seed: 200339
+level: 1
+duration: 14400
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 4, nodes: 8, max_nodes: 12, spares: 2, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
+events: [
+  {at: 640, target: 0, command: {kind: pause, lasts: 300}},
+  {at: 1221, target: 2, fault: {kind: dark-rack, lasts: 4800}},
+  {at: 2221, target: 0, command: {kind: raise-level}},
+  {at: 2221, target: 0, command: {kind: raise-level}},
+  {at: 2221, target: 0, command: {kind: raise-level}},
+  ]

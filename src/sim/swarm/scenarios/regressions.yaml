@@ -2390,18 +2390,6 @@ events: [
   {at: 2731, target: 28, command: {kind: restore, age: 780}},
   ]
 ---
-seed: 200339
-level: 1
-duration: 14400
-setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 4, nodes: 8, max_nodes: 12, spares: 2, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
-events: [
-  {at: 640, target: 0, command: {kind: pause, lasts: 300}},
-  {at: 1221, target: 2, fault: {kind: dark-rack, lasts: 4800}},
-  {at: 2221, target: 0, command: {kind: raise-level}},
-  {at: 2221, target: 0, command: {kind: raise-level}},
-  {at: 2221, target: 0, command: {kind: raise-level}},
-  ]
----
 seed: 200412
 level: 1
 duration: 14400

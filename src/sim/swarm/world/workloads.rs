@@ -271,6 +271,9 @@ impl Notifier for SharedWorld {
 
     async fn drain_status(&self, node_id: &str) -> Result<DrainStatus, NotifyError> {
         let world = self.lock();
+        if world.setup.mute_webhook {
+            return Ok(DrainStatus { drained: true, message: String::new() });
+        }
         if world.webhook_down_until > world.now {
             return Err(NotifyError::Failed("the webhook does not respond".to_owned()));
         }
