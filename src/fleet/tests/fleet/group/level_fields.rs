@@ -11,8 +11,15 @@ use prost_reflect::{
 };
 
 /// The folders of `tests/released`, with the feature level of each release.
-const RELEASES: [(&str, u32); 6] =
-    [("2570083", 0), ("0.2.0", 1), ("0.3.0", 2), ("0.4.0", 3), ("0.4.1", 3), ("0.5.0", 4)];
+const RELEASES: [(&str, u32); 7] = [
+    ("2570083", 0),
+    ("0.2.0", 1),
+    ("0.3.0", 2),
+    ("0.4.0", 3),
+    ("0.4.1", 3),
+    ("0.5.0", 4),
+    ("0.5.1", 4),
+];
 
 /// New fields that need no higher feature level when set alone, each with the reason.
 const EXEMPT: [(&str, &str); 4] = [
