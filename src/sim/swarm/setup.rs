@@ -204,7 +204,10 @@ impl Setup {
                  uncordon_url: 'https://jobs.invalid/uncordon', drain_url: \
                  'https://jobs.invalid/drain', drain_status_url: 'https://jobs.invalid/drained'}}"
             }
-            Workloads::Scheduler if self.is_kubernetes() => "{type: kubernetes}",
+            // The default taint needs a feature level that not every scenario has.
+            Workloads::Scheduler if self.is_kubernetes() => {
+                "{type: kubernetes, kubernetes: {status_taint: false}}"
+            }
             Workloads::Scheduler => {
                 "{type: slurm, slurm: {url: 'https://jobs.invalid', token_env: SLURM_JWT}}"
             }
