@@ -42,7 +42,7 @@ keys! {
         /// others keep running. Default: `false`.
         reset_one_gpu: flag() => resets_single_gpus;
         /// How long the scheduler may be unable to use a node. Default: twice
-        /// `registration_timeout`.
+        /// `registration_timeout` with `demand`, `partition` or `node_labels`.
         join_timeout: duration() => join_timeout_ms;
         /// How long idle machines wait for the others that their multi-node job needs: a duration,
         /// or `never`. Default: `10m`.
