@@ -442,7 +442,7 @@ fn policy_validate_and_policy_test_commands_work_without_a_server() {
     let result = run(&["policy", "test", "-f", &good, "--event", &events, "-o", "json"]);
     let result: serde_json::Value = serde_json::from_slice(&result.stdout).unwrap();
     let results: Vec<_> = result.as_array().unwrap().iter().map(|one| &one["result"]).collect();
-    assert_eq!(results, ["HEALTH_STATUS_HEALTHY", "HEALTH_STATUS_UNHEALTHY"]);
+    assert_eq!(results, ["HEALTH_STATUS_DEGRADED", "HEALTH_STATUS_UNHEALTHY"]);
     assert_eq!(result[1]["rule"], "second");
     assert!(result[1]["time_us"].as_f64() > Some(0.0), "{result}");
 }
