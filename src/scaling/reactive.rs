@@ -49,7 +49,9 @@ pub(super) fn decide_beside(reactive: &Reactive, view: &PoolView, has_queue: boo
     let metrics = format!("{current} is {level}{}", capacity.outlook(utilization));
     let coming = capacity.utilization_at(view.target, utilization);
     if utilization > up && coming > up {
-        return Decision::demand(view, view.target.saturating_add(STEP), &metrics);
+        // Surplus machines that have kept serving are needed again, all at once.
+        let more = view.target.saturating_add(STEP).max(view.healthy);
+        return Decision::demand(view, more, &metrics);
     }
     let is_load_unknown = view.healthy == 0 || capacity.is_saturated();
     if coming >= down || (is_load_unknown && utilization >= down) {
@@ -139,6 +141,7 @@ mod tests {
             (4, 3, 1, 90.0, 4),
             (4, 3, 0, 90.0, 5),
             (5, 5, 0, 90.0, 5),
+            (7, 7, 0, 90.0, 7),
             (7, 4, 0, 10.0, 3),
             (7, 7, 0, 15.0, 4),
             (5, 4, 1, 10.0, 3),
