@@ -14,6 +14,8 @@ from programs import PROGRAM
 from scheduler_fleet import REPLICAS, Testbed, testbed
 from scheduler_story import Story
 
+HIGHEST_LEVEL = 4
+
 
 def play(bed: Testbed, release: str, first_level: int) -> None:
     kubernetes = scheduler_kubernetes.Kubernetes(bed.programs)
@@ -58,9 +60,10 @@ def play(bed: Testbed, release: str, first_level: int) -> None:
             story.wait(f"{name} {when}", lambda one=name: group.serves(one))
         check(when)
     group.run("replica", "level", "--release")
-    group.run("replica", "level", "--raise")
-    assert level() == first_level + 1
-    check(f"at level {first_level + 1}")
+    if first_level < HIGHEST_LEVEL:
+        group.run("replica", "level", "--raise")
+        assert level() == first_level + 1
+        check(f"at level {first_level + 1}")
 
     for job in story.jobs:
         story.finish(job)
