@@ -122,7 +122,17 @@ impl ControlPlane {
     }
 
     pub(crate) fn apply(&self, setup: &Setup) -> Result<(), SwarmError> {
-        let apply = ApplyFleetSpec { spec: Some(setup.spec()?), ..ApplyFleetSpec::default() };
+        let mut spec = setup.spec()?;
+        // Launched pools with any key for jobs must join the scheduler. The key needs level 2.
+        if self.fleet().level() >= 2 {
+            let timeout_ms =
+                spec.settings.as_ref().map_or(0, |one| 2 * one.registration_timeout_ms);
+            let launched = spec.pools.iter_mut().filter(|pool| pool.external.is_none());
+            for workload in launched.filter_map(|pool| pool.workload.as_mut()) {
+                workload.join_timeout_ms = timeout_ms;
+            }
+        }
+        let apply = ApplyFleetSpec { spec: Some(spec), ..ApplyFleetSpec::default() };
         self.require("apply the configuration", Kind::ApplyFleetSpec(apply)).map(drop)
     }
 
