@@ -1,6 +1,6 @@
 use navarch::client::{
     CallOptions, Client,
-    rpc::{GetNode, RegisterNode, ReportHealth},
+    rpc::{GetNode, IssueCommand, RegisterNode, ReportHealth},
 };
 use navarch_chaos::proc::Group;
 use navarch_proto::api;
@@ -125,6 +125,30 @@ async fn web_ui_still_shows_why_a_node_is_degraded_after_its_uncordon() {
     let (_, page) = post(&follower, "do=uncordon").await;
     let why = page.split(r#"<p class="why">"#).nth(1).unwrap().split("</p>").next().unwrap();
     assert!(why.contains("as it is") && !why.contains("ticket"), "{why}");
+}
+
+#[tokio::test]
+async fn plain_uncordon_ends_the_cordon_and_keeps_the_fault_in_the_cli_and_the_api() {
+    let turn = Turn::take().await;
+    let (_group, client, follower) = start(&turn).await;
+    report_xid(&client, 79).await;
+    for command in ["uncordon n", "command send n uncordon"] {
+        let (code, text) = run(&follower, command);
+        assert!(code == 1 && text.contains("uncordon n --clear-faults"), "{code}: {text}");
+    }
+    assert_eq!(run(&follower, "uncordon --rule fatal-xid --reason x").0, 2);
+    assert_eq!(run(&follower, "uncordon --pool a --clear-faults").0, 2);
+    assert_eq!(run(&follower, "drain n").0, 0);
+    let (code, text) = run(&follower, "uncordon n");
+    assert!(code == 0 && text.contains("it keeps its unhealthy status: XID 79"), "{text}");
+
+    // The Go implementation's CLI sends no parameter.
+    assert_eq!(run(&follower, "cordon n").0, 0);
+    let (node_id, command_type) = ("n".to_owned(), api::NodeCommandType::Uncordon.into());
+    let uncordon = api::IssueCommandRequest { node_id, command_type, ..Default::default() };
+    client.call::<IssueCommand>(uncordon.clone(), &CallOptions::default()).await.unwrap();
+    client.call::<IssueCommand>(uncordon, &CallOptions::default()).await.unwrap_err();
+    assert_eq!(status(&client).await, api::NodeStatus::Unhealthy);
 }
 
 #[tokio::test]

@@ -15,7 +15,7 @@ use navarch_proto::{
 use navarch_store::Author;
 use tonic::{Code, Status};
 
-use super::drain_outcome::DrainOutcome;
+use super::{drain_outcome::DrainOutcome, uncordon};
 use crate::call::{Answer, Call, require_node_id, unknown_node};
 
 /// Issues a command to a node. The state machine applies cordon, drain and uncordon immediately,
@@ -42,7 +42,7 @@ pub(crate) async fn issue_command(
         Some(turn) => {
             call.propose(turn.skip, &Author::caller(&author.actor)).await.map(|_| kind)?
         }
-        None => kind,
+        None => uncordon::prepare(&call.api.store.view().fleet, kind, &author)?,
     };
     let committed = call.propose(kind, &author).await.map_err(|status| match status.code() {
         Code::NotFound => unknown_node(&node_id),
@@ -84,10 +84,9 @@ struct WaitingTurn {
 /// Returns the turn that `kind` cancels, if it is an uncordon. A node that returns from maintenance
 /// keeps its turn in planned work, but not in a repair, which waits for no maintenance window.
 fn waiting_turn(fleet: &FleetState, kind: &Kind, actor: &str) -> Option<WaitingTurn> {
-    let Kind::UncordonNode(UncordonNode { node_id, keep_verdict: false, .. }) = kind else {
-        return None;
-    };
-    let node = fleet.node(node_id)?;
+    let Kind::UncordonNode(UncordonNode { node_id, keep_verdict, .. }) = kind else { return None };
+    // A fault that is kept also keeps its repair.
+    let node = fleet.node(node_id).filter(|node| !(*keep_verdict && node.health.latched))?;
     let is_in_service = node.operator_hold().is_none()
         && !node.health.latched
         && (node.administrative == SchedulingState::Active || node.spare_since.is_some());
@@ -139,7 +138,7 @@ fn proposal(request: IssueCommandRequest, command_id: String, now_ms: u64) -> Re
             node_id,
             reason,
             command_id,
-            keep_verdict: parameters.get("keep_verdict").is_some_and(|keep| keep == "true"),
+            keep_verdict: !uncordon::clears_faults(&parameters)?,
             parameters,
             keep_cordon: false,
         }),
@@ -219,15 +218,17 @@ mod tests {
     }
 
     #[test]
-    fn uncordon_clears_the_unhealthy_status_unless_the_caller_chooses_to_keep_it() {
+    fn uncordon_keeps_faults_unless_the_caller_asks_to_clear_them() {
         let keeps = |request| match proposal(request, String::new(), 0).unwrap() {
             Kind::UncordonNode(uncordon) => uncordon.keep_verdict,
             kind => panic!("{kind:?}"),
         };
         let mut uncordon = request(NodeCommandType::Uncordon.into(), None);
+        assert!(keeps(uncordon.clone()));
+        uncordon.parameters.insert("clear_faults".to_owned(), "true".to_owned());
         assert!(!keeps(uncordon.clone()));
-        uncordon.parameters.insert("keep_verdict".to_owned(), "true".to_owned());
-        assert!(keeps(uncordon));
+        uncordon.parameters.insert("clear_faults".to_owned(), "yes".to_owned());
+        assert!(proposal(uncordon, String::new(), 0).is_err());
     }
 
     #[test]

@@ -23,6 +23,7 @@ mod report_evidence;
 mod report_health;
 mod terminated_machine;
 mod unchanged_reports;
+mod uncordon;
 
 pub(super) use self::{
     ack_command::ack_command,

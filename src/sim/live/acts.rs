@@ -52,14 +52,8 @@ impl LiveScene<'_> {
                 let deadline = Some(("deadline", format_millis(*deadline_ms)));
                 self.issue_command(choice, NodeCommandType::Drain, deadline).await
             }
-            Step::Uncordon(choice) => {
-                let keep = Some(("keep_verdict", "true".to_owned()));
-                self.issue_command(choice, NodeCommandType::Uncordon, keep).await
-            }
-            Step::ClearFaults(choice) => {
-                let clear = Some(("clear_faults", "true".to_owned()));
-                self.issue_command(choice, NodeCommandType::Uncordon, clear).await
-            }
+            Step::Uncordon(choice) => self.uncordon(choice, "keep_verdict").await,
+            Step::ClearFaults(choice) => self.uncordon(choice, "clear_faults").await,
             Step::Scale { pool, nodes, hold_ms } => {
                 let request = ScalePoolRequest {
                     name: pool.clone(),
@@ -83,6 +77,11 @@ impl LiveScene<'_> {
             Step::Apply(config, force) => self.apply(config, *force).await.map(|()| String::new()),
         }
         .map_err(|error: SimError| error.to_string())
+    }
+
+    async fn uncordon(&self, choice: &Choice, parameter: &str) -> Result<String, SimError> {
+        let parameter = Some((parameter, "true".to_owned()));
+        self.issue_command(choice, NodeCommandType::Uncordon, parameter).await
     }
 
     async fn issue_command(

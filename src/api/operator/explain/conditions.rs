@@ -171,22 +171,28 @@ fn clears(fleet: &FleetState, node: &Node, one: &Condition) -> String {
             "when the cloud's interruption notice is withdrawn or expires".to_owned()
         }
         (ConditionSource::Event, _) if one.is_wrong_values() => {
-            format!("only with `navarch uncordon {}`", node.id)
+            format!("only with `navarch uncordon {} --clear-faults`", node.id)
         }
         (ConditionSource::Event, ConditionClass::Advisory | ConditionClass::Hold) => {
             "with a health report that no longer has this event".to_owned()
         }
         (ConditionSource::Event, ConditionClass::Interruption) => {
             format!(
-                "when the cloud's interruption notice expires, or with `navarch uncordon {}`",
+                "when the cloud's interruption notice expires, or with `navarch uncordon {} --clear-faults`",
                 node.id
             )
         }
         (ConditionSource::Event, ConditionClass::Fault) if fleet.leaves_repairs_to_others(node) => {
-            format!("when the checks pass after a reboot, or with `navarch uncordon {}`", node.id)
+            format!(
+                "when the checks pass after a reboot, or with `navarch uncordon {} --clear-faults`",
+                node.id
+            )
         }
         (ConditionSource::Event, ConditionClass::Fault) => {
-            format!("after a repair that covers this fault, or with `navarch uncordon {}`", node.id)
+            format!(
+                "after a repair that covers this fault, or with `navarch uncordon {} --clear-faults`",
+                node.id
+            )
         }
     }
 }
@@ -213,16 +219,13 @@ fn hold(fleet: &FleetState, node: &Node, one: &NodeHold, now: LogTime) -> String
     let since = relative_to(one.since.as_ref(), now).map(|at| format!(", placed {at}"));
     let until = relative_to(one.until.as_ref(), now).map(|at| format!(", expires {at}"));
     let reason = if one.reason.is_empty() { "no reason was given" } else { &one.reason };
-    let protection = match fleet.protection_ends(node) {
-        None => "Navarch starts no repair on its own".to_owned(),
-        Some(at) => format!(
-            "the faulty machine's exemption from automatic repair {} {}",
-            if now < at { "ends" } else { "ended" },
-            relative(at, now)
-        ),
+    let protection = match fleet.is_maintenance_overdue(node, now) {
+        true => "it has outlasted `server.maintenance_limit`, and Navarch keeps the machine",
+        false if fleet.is_kept(node, now) => "Navarch starts no repair on its own",
+        false => "it no longer stops automatic repairs",
     };
     let (since, until) = (since.unwrap_or_default(), until.unwrap_or_default());
-    let is_removable = fleet.is_protected(node, now)
+    let is_removable = fleet.is_kept(node, now)
         && !fleet.is_protected_from_scale_down(node, now)
         && fleet.instance_of(node).is_some();
     let removal = match is_removable {

@@ -109,14 +109,14 @@ async fn unhealthy_node_that_is_lost_during_its_drain_is_explained_as_lost() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn explanation_shows_when_a_cordon_expires_and_automatic_repairs_resume() {
+async fn explanation_shows_when_a_cordon_expires_and_that_it_stops_automatic_repairs() {
     let store = fleet();
     let until_ms = store.log_time_ms() + 4 * 3_600_000;
     let cordon = CordonNode { node_id: "n".to_owned(), until_ms, ..Default::default() };
     accept(&store, Kind::CordonNode(cordon));
     assert_explains(&store, &["hold: maintenance by ada", "expires in 4 h"]);
     fail_check(&store);
-    assert_explains(&store, &["from automatic repair ends in 4 h"]);
+    assert_explains(&store, &["expires in 4 h", "Navarch starts no repair on its own"]);
 }
 
 #[tokio::test(flavor = "current_thread")]

@@ -110,7 +110,7 @@ fn step(mark: &Section<'_>, names: &Names, folder: &Path) -> Option<Step> {
         }
         "cordon" => Some(Step::Cordon(choice(mark, "cordon", names)?)),
         "drain" => drain(mark, names),
-        "uncordon" => Some(Step::Uncordon(choice(mark, "uncordon", names)?)),
+        "uncordon" => uncordon(mark, names),
         "scale" => scale(mark, names),
         "pause" | "resume" => {
             let pool = names.pool(&mark.section(key, &["pool"])?, "pool")?;
@@ -216,6 +216,12 @@ fn drain(mark: &Section<'_>, names: &Names) -> Option<Step> {
     let choice = read_choice(&drain, names);
     let deadline_ms = drain.duration_ms("deadline", Zero::Allowed).unwrap_or(0);
     Some(Step::Drain(choice?, deadline_ms))
+}
+
+fn uncordon(mark: &Section<'_>, names: &Names) -> Option<Step> {
+    let uncordon = mark.section("uncordon", &["pool", "nodes", "percent", "clear_faults"])?;
+    let (choice, clears) = (read_choice(&uncordon, names), uncordon.flag("clear_faults"));
+    Some(if clears == Some(true) { Step::ClearFaults(choice?) } else { Step::Uncordon(choice?) })
 }
 
 fn scale(mark: &Section<'_>, names: &Names) -> Option<Step> {
