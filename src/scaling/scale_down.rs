@@ -1,12 +1,21 @@
 //! Plans a pool's scale-down. The controller executes this plan, and the API reports it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
-use navarch_fleet::{FleetState, Instance, InstanceState, LogTime, Node, Pool, incident_text};
+use navarch_fleet::{
+    Cause, Condition, ConditionClass, FleetState, Instance, InstanceState, LogTime, Node, Pool,
+    incident_text,
+};
 use navarch_store::liveness::Liveness;
 use navarch_util::plural;
 
-use crate::surplus::{removal_order, surplus};
+use crate::{
+    spare_choice::spread_spares,
+    surplus::{removal_order, surplus},
+};
 
 /// What a scale-down may remove, according to the replicated state and the heartbeats. A scheduler
 /// can still reorder or protect the candidates.
@@ -29,6 +38,10 @@ pub struct ScaleDownPlan<'a> {
     pub awaited: Option<&'a Node>,
     /// The instances whose nodes have sent no heartbeat since a restore, or are about to be lost.
     silent: BTreeSet<&'a str>,
+    /// The instances that are draining because their cloud is about to take them away.
+    reclaimed: BTreeSet<&'a str>,
+    /// The instances that are paid for in advance, and so go last.
+    prepaid: BTreeSet<&'a str>,
     /// The instances that have GPU processes, and whether those were active recently.
     processes: BTreeMap<&'a str, bool>,
 }
@@ -75,7 +88,8 @@ impl<'a> ScaleDownPlan<'a> {
         plan.count = fleet.gate(fleet.log_time()).removable(pool, surplus);
         plan.leaving = surplus - plan.count;
         let last_seen = |node: &Node| liveness.last_seen(fleet, node.number);
-        for instance in removal_order(fleet, pool, target, last_seen) {
+        let machines = removal_order(fleet, pool, target, last_seen);
+        for instance in without_future_spares(fleet, pool, target, machines) {
             let is_active = has_active_processes(fleet, liveness, instance);
             if let Some(is_active) = is_active {
                 plan.processes.insert(instance.id.as_str(), is_active);
@@ -83,6 +97,12 @@ impl<'a> ScaleDownPlan<'a> {
             let node = fleet.node_of_instance(instance.id.as_str());
             if node.is_some_and(|node| is_about_to_be_lost(fleet, liveness, node, now)) {
                 plan.silent.insert(instance.id.as_str());
+            }
+            if node.is_some_and(|node| is_being_reclaimed(node)) {
+                plan.reclaimed.insert(instance.id.as_str());
+            }
+            if fleet.pool(pool).is_some_and(|pool| pool.keeps_prepaid(instance)) {
+                plan.prepaid.insert(instance.id.as_str());
             }
             match node {
                 Some(node) if fleet.leaves_unreplaced(node) => {}
@@ -101,6 +121,14 @@ impl<'a> ScaleDownPlan<'a> {
     /// first.
     pub fn may_be_gone(&self, instance: &Instance) -> bool {
         self.silent.contains(instance.id.as_str())
+    }
+
+    /// Returns the key that orders candidates before their work does: first the machines that the
+    /// cloud is taking, then those that may be gone, and last the busy and the prepaid ones.
+    pub fn precedence(&self, instance: &Instance, is_busy: bool) -> (bool, bool, bool) {
+        let id = instance.id.as_str();
+        let is_there = is_busy || !self.may_be_gone(instance);
+        (!self.reclaimed.contains(id), is_there, is_busy || self.prepaid.contains(id))
     }
 
     /// Returns whether a candidate's GPU processes were active recently, or `None` if it has none.
@@ -129,10 +157,38 @@ impl<'a> ScaleDownPlan<'a> {
     /// Returns the machines that are removed unless a workload system objects.
     pub fn removals(&self) -> Vec<&'a Instance> {
         let mut removals = self.candidates.clone();
-        removals.sort_by_key(|one| (!self.may_be_gone(one), self.has_active_processes(one)));
+        removals.sort_by_key(|one| {
+            let is_active = self.has_active_processes(one);
+            (self.precedence(one, is_active == Some(true)), is_active)
+        });
         removals.truncate(self.count);
         removals
     }
+}
+
+/// Leaves out the machines that become the spares which the pool lacks at `target`.
+fn without_future_spares<'a>(
+    fleet: &'a FleetState,
+    pool: &str,
+    target: u32,
+    mut machines: Vec<&'a Arc<Instance>>,
+) -> Vec<&'a Arc<Instance>> {
+    let wanted = fleet.wanted_spares(pool, target) as usize;
+    let lacking = wanted.saturating_sub(fleet.ready_spares(pool).count());
+    if lacking == 0 {
+        return machines;
+    }
+    let mut preferred = machines.clone();
+    spread_spares(fleet, pool, &mut preferred);
+    let nodes = preferred.iter().filter_map(|one| fleet.node_of_instance(one.id.as_str()));
+    let serving: Vec<_> =
+        nodes.filter(|node| fleet.is_serving(node) && !node.wants_attention()).collect();
+    let count = lacking.min(serving.len().saturating_sub(target as usize));
+    let may_become_spare = fleet.may_become_spare(pool);
+    let spares = serving.into_iter().filter(|node| may_become_spare(node)).take(count);
+    let spares: BTreeSet<_> = spares.filter_map(|node| node.instance_id.as_ref()).collect();
+    machines.retain(|one| !spares.contains(&one.id));
+    machines
 }
 
 /// Returns whether a machine's GPU processes were active recently, or `None` if none count as work.
@@ -149,6 +205,13 @@ fn keeps_serving(fleet: &FleetState, node: &Node) -> bool {
         && !node.health.latched
         && node.operator_hold().is_none()
         && !node.pool.as_ref().is_some_and(|pool| fleet.is_retiring(pool.as_str()))
+}
+
+/// Returns whether a node is draining because its cloud is about to take its machine away.
+fn is_being_reclaimed(node: &Node) -> bool {
+    let is_final = |one: &Condition| one.class == ConditionClass::Interruption && !one.is_reboot;
+    node.operation().is_some_and(|one| one.cause == Cause::Interruption && one.drain.is_some())
+        && node.conditions().iter().any(is_final)
 }
 
 /// Returns whether the heartbeats of a node have stopped, and nothing has been done about that yet.

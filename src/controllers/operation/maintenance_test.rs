@@ -130,6 +130,7 @@ async fn machine_that_is_broken_beyond_the_maintenance_limit_is_kept_and_gets_a_
     assert_untouched(&fleet);
     assert_eq!(fleet.world.events("node-draining"), [""; 0]);
     assert!(fleet.alerts().contains(&"maintenance-overdue/1".to_owned()), "{:?}", fleet.alerts());
+    assert!(!fleet.world.fleet().leaves_unreplaced(&fleet.world.node(NODE)));
     // The machine uses no disruption budget, and an automatic scale-down does not take it.
     fleet.event("m-i2", xid(119, "reset-gpu", "m-i2-gpu0")).await;
     assert_eq!(fleet.progress("m-i2"), "fault drain running");

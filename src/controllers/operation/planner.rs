@@ -485,7 +485,9 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
             false => Err("the pool is above its target, and needs no replacement"),
         };
         let surges = fleet.rollout_of(operation).is_some_and(|one| one.spec.max_surge.is_some());
-        let must_wait = operation.cause == Cause::Interruption || (surges && is_needed);
+        // A machine that maintenance keeps must not count as leaving its pool.
+        let is_kept = operation.cause != Cause::Operator && fleet.is_kept(node, self.now);
+        let must_wait = operation.cause == Cause::Interruption || is_kept || (surges && is_needed);
         match outcome {
             Ok(request) => {
                 self.gate.add_surplus(node, is_leaving);

@@ -1,10 +1,7 @@
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use navarch_fleet::{
-    Cause, Condition, ConditionClass, EventKind, FleetState, Instance, LogTime, Pool,
-    SchedulingState,
-};
+use navarch_fleet::{EventKind, FleetState, Instance, LogTime, Pool, SchedulingState};
 use navarch_proto::fleet::{HoldScaleDown, proposal::Kind};
 use navarch_scaling::ScaleDownPlan;
 use navarch_store::{
@@ -130,9 +127,7 @@ impl ScaleDown {
         // drain is being delayed after a refusal, the pool waits instead of draining a busy machine.
         candidates.sort_by_cached_key(|one| {
             let occupation = occupation(one);
-            let is_there = occupation >= Occupation::Busy || !plan.may_be_gone(one);
-            let is_wanted = occupation >= Occupation::Busy || pool.keeps_prepaid(one);
-            (!is_being_reclaimed(fleet, one), is_there, is_wanted, occupation, is_held(one))
+            (plan.precedence(one, occupation >= Occupation::Busy), occupation, is_held(one))
         });
         for one in candidates.split_off(plan.count.min(candidates.len())) {
             choice.kept.insert(one.id.as_str(), "the scale-down chose another machine".to_owned());
@@ -161,15 +156,6 @@ impl ScaleDown {
             SchedulingState::Draining(_) | SchedulingState::Terminated => false,
         })
     }
-}
-
-/// Returns whether a machine is draining because its cloud is about to take it away.
-fn is_being_reclaimed(fleet: &FleetState, instance: &Instance) -> bool {
-    let is_final = |one: &Condition| one.class == ConditionClass::Interruption && !one.is_reboot;
-    fleet.node_of_instance(instance.id.as_str()).is_some_and(|node| {
-        node.operation().is_some_and(|one| one.cause == Cause::Interruption && one.drain.is_some())
-            && node.conditions().iter().any(is_final)
-    })
 }
 
 /// Returns the proposal that records why the pool cannot scale down. An empty reason clears it.
