@@ -157,9 +157,36 @@ impl Scenario {
         }
         if level > 3 {
             add_setbacks(&dice, &mut setup, &mut events, is_upgrade);
+            add_holds(&dice, &mut events);
         }
         events.sort_by_key(|event| event.at);
         Self { seed, level: if is_upgrade { 1 } else { level }, duration, setup, events }
+    }
+}
+
+/// Turns some uncordons into plain ones, and sometimes removes cordoned nodes with `pool scale`.
+fn add_holds(dice: &Dice, events: &mut Vec<Event>) {
+    for event in events.iter_mut().filter(|one| one.action == Action::Command(Command::Uncordon)) {
+        if dice.chance(40) {
+            event.action = Action::Command(Command::PlainUncordon);
+        }
+    }
+    if !dice.chance(25) {
+        return;
+    }
+    let (at, target, count) =
+        (dice.between(WARM_UP, HOUR), dice.0.below(40), dice.pick(&[1, 1, 2]));
+    let mut add = |after, action| events.push(Event { at: at + after, target, action });
+    for _ in 0..count {
+        let hold = match dice.chance(50) {
+            true => Command::Cordon { lasts: HOUR, work: None },
+            false => Command::Drain { lasts: HOUR, deadline: None },
+        };
+        add(0, Action::Command(hold));
+    }
+    add(2 * MINUTE, Action::Command(Command::Scale { by: -count }));
+    if dice.chance(30) {
+        add(2 * MINUTE + dice.between(1, 30), Action::Fault(Fault::LeaderChange));
     }
 }
 

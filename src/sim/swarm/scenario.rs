@@ -178,8 +178,10 @@ pub(crate) enum Command {
         lasts: u32,
         work: Option<Maintenance>,
     },
-    /// Uncordons a node that Navarch took out of service.
+    /// Runs `navarch uncordon --clear-faults` on a node that Navarch took out of service.
     Uncordon,
+    /// Runs `navarch uncordon` without the flag on an unhealthy node, which may be in maintenance.
+    PlainUncordon,
     Repair {
         action: Remedy,
     },

@@ -20,7 +20,7 @@ use super::{
     scenario::{Command, Defect, Maintenance, Remedy},
     setup::{Workloads, pool_name},
     time::{MINUTE, NEVER, SECOND, after},
-    world::{Hold, Machine, Request, World},
+    world::{DryRun, Hold, Machine, Request, World},
 };
 
 const REASON: &str = "by the scenario";
@@ -36,6 +36,8 @@ pub(crate) struct Operator {
 
 enum Plan {
     Release(usize),
+    /// Ends the maintenance after a canceled operation with `--clear-faults`, or it would start again.
+    Override(usize),
     Resume(usize),
     ResumeFleet,
     ResumeRollout(usize),
@@ -197,6 +199,11 @@ impl Context<'_> {
         let is_free = |one: &Machine| one.hold.is_none() && is_managed(one, &fleet);
         let number = self.world.select(target, |machine| match command {
             Command::Uncordon => is_free(machine) && is_unhealthy(machine, &fleet),
+            Command::PlainUncordon => {
+                machine.hold.is_none_or(|hold| !hold.is_in_scheduler && hold.drain.is_none())
+                    && machine.driver_unloaded_until <= now
+                    && is_unhealthy(machine, &fleet)
+            }
             Command::RepeatDrain { .. } => {
                 machine.hold.and_then(|hold| hold.drain).is_some_and(|one| !one.terminates)
             }
@@ -224,14 +231,16 @@ impl Context<'_> {
                 self.drain(number, deadline + 3_600, Some(deadline), true)
             }
             Command::RepeatDrain { deadline } => self.repeat_drain(number, deadline),
-            Command::Uncordon => self.uncordon(number),
+            Command::Uncordon => self.clear_faults(number),
+            Command::PlainUncordon => self.uncordon_early(number),
             Command::Repair { action } => self.repair(number, action),
             Command::CancelOperation { lasts } => {
                 let operation_id = operation_of(&self.world.machines[number], &fleet)?;
                 let cancel = CancelOperationRequest { operation_id, reason };
                 let is_canceled = self.accepts(self.plane.api().cancel_operation(cancel));
                 if self.plane.fleet().node(&node_id)?.operator_hold().is_some() {
-                    self.hold(number, hold, lasts, None);
+                    self.world.machines[number].hold = Some(hold);
+                    self.plans.push((after(now, lasts), Plan::Override(number)));
                 }
                 is_canceled
             }
@@ -260,12 +269,27 @@ impl Context<'_> {
         true
     }
 
-    fn uncordon(&mut self, number: usize) -> bool {
-        if !self.issue(number, NodeCommandType::Uncordon, None) {
+    /// Runs a plain uncordon, which takes the place of the one that the operator had planned.
+    fn uncordon_early(&mut self, number: usize) -> bool {
+        self.plans.retain(
+            |(_, plan)| !matches!(plan, Plan::Release(one) | Plan::Override(one) if *one == number),
+        );
+        self.world.machines[number].hold = None;
+        self.issue(number, NodeCommandType::Uncordon, None)
+    }
+
+    fn clear_faults(&mut self, number: usize) -> bool {
+        let parameters = [("reason", REASON), ("clear_faults", "true")];
+        let request = IssueCommandRequest {
+            node_id: self.world.machines[number].id.clone(),
+            command_type: NodeCommandType::Uncordon.into(),
+            parameters: parameters.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
+        };
+        if !self.accepts(self.plane.api().issue_command(request)) {
             return false;
         }
         self.world.machines[number].override_findings();
-        // With an uncordon, the operator states that the owner will not act (docs/owners.md).
+        // With that flag, the operator states that the owner will not act (docs/owners.md).
         self.world.machines[number].custody.repair_at = None;
         true
     }
@@ -321,7 +345,24 @@ impl Context<'_> {
         let target = self.plane.fleet().pool(&name).map_or(0, |pool| pool.target);
         let nodes = target.saturating_add_signed(by).clamp(setup.min_nodes, setup.max_nodes);
         let scale = ScalePoolRequest { name, nodes, ..ScalePoolRequest::default() };
+        let dry_run = ScalePoolRequest { dry_run: true, ..scale.clone() };
+        let preview = self.plane.finish(self.plane.api().scale_pool(dry_run)).ok();
         if self.accepts(self.plane.api().scale_pool(scale)) {
+            let surplus = preview.map(|answer| answer.surplus).unwrap_or_default();
+            let members = || self.world.members(pool);
+            let named = members().filter(|one| surplus.iter().any(|line| line.node_id == one.id));
+            // The dry run cannot know that a job has ended since the last heartbeat.
+            let fleet = self.plane.fleet();
+            let seemed_busy = |machine: &Machine| {
+                let number = fleet.node(&machine.id)?.number;
+                Some(self.plane.liveness().last_seen(&fleet, number)?.utilization? > 0)
+            };
+            let busy = members()
+                .filter(|one| one.all_jobs().next().is_some() || seemed_busy(one) == Some(true));
+            let (named, busy) =
+                (named.map(|one| one.number).collect(), busy.map(|one| one.number).collect());
+            let at = self.world.now;
+            self.world.pools[pool].dry_run = Some(DryRun { at, target: nodes, named, busy });
             self.world.pools[pool].scaled_at = self.world.now;
             if nodes < target {
                 self.world.pools[pool].lowered_at = self.world.now;
@@ -331,14 +372,18 @@ impl Context<'_> {
 
     fn perform(&mut self, plan: Plan) -> Result<(), SwarmError> {
         match plan {
-            Plan::Release(number) => {
+            Plan::Release(number) | Plan::Override(number) => {
                 let machine = &mut self.world.machines[number];
                 if std::mem::take(&mut machine.awaits_reboot) {
                     machine.driver_unloaded_until = 0;
                 }
                 let hold = machine.hold.take();
                 if hold.is_some_and(|hold| !hold.is_in_scheduler) {
-                    self.uncordon(number);
+                    // At feature level 1, a check that passes again does not end its fault.
+                    match matches!(plan, Plan::Release(_)) && self.plane.fleet().has_operations() {
+                        true => self.issue(number, NodeCommandType::Uncordon, None),
+                        false => self.clear_faults(number),
+                    };
                 }
             }
             Plan::Resume(pool) => self.pause(pool, false),

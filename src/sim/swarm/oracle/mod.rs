@@ -5,6 +5,7 @@
 mod acts;
 mod alerts;
 mod displays;
+mod dry_runs;
 mod external;
 mod jobs;
 mod queries;
@@ -57,6 +58,8 @@ pub enum Invariant {
     SafeguardsApply,
     /// A machine is repaired or terminated only for a reason that actually applies.
     DisruptionsHaveReasons,
+    /// A scale-down removes the machines that its dry run named, unless something has changed.
+    DryRunsAreTrue,
     /// No GPU of a healthy machine is quarantined.
     QuarantineNeedsFault,
     /// Every machine with an announced interruption is drained before the interruption.
@@ -163,6 +166,8 @@ impl Oracle {
             disruptions.iter().filter_map(|one| self.judge(one, world, fleet)).collect();
         self.remember(world, fleet);
         self.count_down(world, fleet);
+        findings
+            .extend((0..world.pools.len()).filter_map(|pool| dry_runs::judge(world, fleet, pool)));
         findings.extend(self.judge_rollouts(world, fleet));
         findings.extend(self.judge_external(world, fleet));
         findings.extend(alerts::needless_pages(world, fleet).filter(|_| fleet.level() >= 3));

@@ -3182,3 +3182,13 @@ events: [
   {at: 5353, target: 0, fault: {kind: jobs, count: 3}},
   {at: 5400, target: 0, fault: {kind: gang, nodes: 4, lasts: 57600, returns_every: 660}},
   ]
+---
+# A scale-down after a cordon withdrew the termination of the cordoned machine, and removed another.
+seed: 0
+level: 4
+duration: 3600
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 0, scripted_jobs: true, pools: [{min_nodes: 0, nodes: 3, max_nodes: 4, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}]}
+events: [
+  {at: 900, target: 2, command: {kind: cordon, lasts: 1800, work: null}},
+  {at: 1020, target: 0, command: {kind: scale, by: -1}},
+  ]

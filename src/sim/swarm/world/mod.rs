@@ -78,11 +78,23 @@ pub(crate) struct PoolControls {
     pub(crate) observed_at: u64,
     /// When the operator last lowered the pool's target.
     pub(crate) lowered_at: u64,
+    pub(crate) dry_run: Option<DryRun>,
     pub(crate) rollout: Option<OrderedRollout>,
     /// The number of waiting jobs that can run, if the pool has a queue.
     pub(crate) queue: u32,
     pub(crate) unplaceable: Vec<UnplaceableJobs>,
     pub(crate) gangs: Vec<Gang>,
+}
+
+/// What the dry run of the operator's last `pool scale` said.
+#[derive(Clone)]
+pub(crate) struct DryRun {
+    pub(crate) at: u64,
+    pub(crate) target: u32,
+    /// The machines that it named for removal.
+    pub(crate) named: Vec<usize>,
+    /// The pool's machines that had a job at their last heartbeat before it, or have had one since.
+    pub(crate) busy: std::collections::BTreeSet<usize>,
 }
 
 #[derive(Clone)]
