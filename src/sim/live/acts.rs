@@ -54,16 +54,7 @@ impl LiveScene<'_> {
             }
             Step::Uncordon(choice) => self.uncordon(choice, "keep_verdict").await,
             Step::ClearFaults(choice) => self.uncordon(choice, "clear_faults").await,
-            Step::Scale { pool, nodes, hold_ms } => {
-                let request = ScalePoolRequest {
-                    name: pool.clone(),
-                    nodes: *nodes,
-                    hold_ms: Some(*hold_ms),
-                    ..Default::default()
-                };
-                let scaled = self.operator.call::<ScalePool>("scale the pool", request).await;
-                scaled.map(|_| String::new())
-            }
+            Step::Scale { pool, nodes, hold_ms } => self.scale(pool, *nodes, *hold_ms).await,
             Step::Pause { pool, resumes } => {
                 let request = PausePoolRequest {
                     name: pool.clone(),
@@ -77,6 +68,12 @@ impl LiveScene<'_> {
             Step::Apply(config, force) => self.apply(config, *force).await.map(|()| String::new()),
         }
         .map_err(|error: SimError| error.to_string())
+    }
+
+    async fn scale(&self, pool: &str, nodes: u32, hold_ms: u64) -> Result<String, SimError> {
+        let (name, hold_ms) = (pool.to_owned(), Some(hold_ms));
+        let request = ScalePoolRequest { name, nodes, hold_ms, ..Default::default() };
+        self.operator.call::<ScalePool>("scale the pool", request).await.map(|_| String::new())
     }
 
     async fn uncordon(&self, choice: &Choice, parameter: &str) -> Result<String, SimError> {

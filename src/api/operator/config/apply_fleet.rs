@@ -61,6 +61,26 @@ pub(crate) fn level_of_apply(frame: &Bytes) -> u32 {
     if is_plain { 0 } else { LIFECYCLE_LEVEL }
 }
 
+fn proposal(
+    fleet: &FleetState,
+    request: &ApplyFleetRequest,
+    wanted: FleetSpec,
+    changes: &[String],
+) -> Kind {
+    let mut apply = ApplyFleetSpec {
+        spec: Some(wanted),
+        force: request.force,
+        reason: request.reason.clone(),
+        if_unchanged: fleet.supports(Feature::ConfigHistory),
+        ..ApplyFleetSpec::default()
+    };
+    if fleet.supports(Feature::ConfigChanges) {
+        apply.changes = changes.join("; ");
+        apply.compared_revision = fleet.spec_revision();
+    }
+    Kind::ApplyFleetSpec(apply)
+}
+
 async fn attempt(
     call: &Call,
     request: &ApplyFleetRequest,
@@ -106,18 +126,7 @@ async fn attempt(
     if message.changes.is_empty() && (request.dry_run || !call.context.may_be_retry) {
         return Ok(Answer { message, index: view.index });
     }
-    let mut apply = ApplyFleetSpec {
-        spec: Some(wanted),
-        force: request.force,
-        reason: request.reason.clone(),
-        if_unchanged: fleet.supports(Feature::ConfigHistory),
-        ..ApplyFleetSpec::default()
-    };
-    if fleet.supports(Feature::ConfigChanges) {
-        apply.changes = message.changes.join("; ");
-        apply.compared_revision = fleet.spec_revision();
-    }
-    let apply = Kind::ApplyFleetSpec(apply);
+    let apply = proposal(fleet, request, wanted, &message.changes);
     if request.dry_run {
         let checked = call.api.store.check_level(&apply).await;
         checked.map_err(|error| crate::errors::from_propose(&error))?;
