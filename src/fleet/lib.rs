@@ -190,7 +190,7 @@ pub use scheduler::occupancy::{
     scope::{GPU_ORDER_LABEL, GPU_PARAMETER, RepairScope, SINGLE_RESET_LABEL},
     witnesses::{
         AgentTestimony, FRESH_MS, GPU_PROCESSES_LABEL, IDLE_AFTER_SECONDS, Observed, Occupancy,
-        Testimony,
+        Testimony, process_jobs,
     },
 };
 pub use scheduler::{model::SchedulerStatus, readiness::scales_by_demand};

@@ -46,8 +46,8 @@ async fn invalid_health_policy_leaves_events_to_the_built_in_rules_and_still_app
     for (results, events, overall, decided) in [
         (&[Healthy][..], 0, Healthy, ""),
         (&[Unhealthy], 0, Unhealthy, "nvml"),
-        (&[Healthy], 2, Unhealthy, "built-in/fatal-xid"),
-        (&[Unhealthy], 2, Unhealthy, "built-in/fatal-xid"),
+        (&[Healthy], 2, Unhealthy, "fatal-xid"),
+        (&[Unhealthy], 2, Unhealthy, "fatal-xid"),
     ] {
         let now = LogTime::from_ms(9);
         let verdict =

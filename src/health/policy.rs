@@ -30,14 +30,13 @@ const COMPILER_STACK: usize = 64 << 20;
 const MAX_COST_NS: u64 = 5_000_000;
 
 /// The built-in rules, as other policies inherit them. They use no history and no regular expression,
-/// so they can be evaluated in any policy's environment.
+/// so they can be evaluated in any policy's environment. They keep their names, by which a lost GPU is
+/// recognized.
 static INHERITED: LazyLock<Vec<Rule>> = LazyLock::new(|| {
     let compile = || Policy::compile_here("built-in policy", BUILT_IN, 0);
     let policy = with_deep_stack("policy-compiler", COMPILER_STACK, compile);
     // The built-in conditions are shallow, so this thread will do if no other can be started.
-    let rules = policy.unwrap_or_else(|_| compile()).map(|policy| policy.rules.all);
-    let rename = |rule: Rule| Rule { name: format!("built-in/{}", rule.name), ..rule };
-    rules.into_iter().flatten().map(rename).collect()
+    policy.unwrap_or_else(|_| compile()).map(|policy| policy.rules.all).unwrap_or_default()
 });
 
 /// A compiled health policy. It is immutable and cheap to share.

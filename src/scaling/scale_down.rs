@@ -194,8 +194,11 @@ fn without_future_spares<'a>(
 /// Returns whether a machine's GPU processes were active recently, or `None` if none count as work.
 fn has_active_processes(fleet: &FleetState, liveness: &Liveness, one: &Instance) -> Option<bool> {
     let node = fleet.node_of_instance(one.id.as_str()).filter(|node| !node.is_lost())?;
-    let (report, _) = liveness.gpu_use(fleet, node)?;
     let is_work = fleet.counts_gpu_processes(node) || fleet.is_judged_by_utilization(node);
+    let Some((report, _)) = liveness.gpu_use(fleet, node) else {
+        // A new leader has no report yet.
+        return (is_work && fleet.last_seen(node.number)?.utilization? > 0).then_some(true);
+    };
     (report.in_use && is_work).then(|| !fleet.are_processes_idle(node, &report))
 }
 

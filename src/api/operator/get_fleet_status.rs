@@ -96,7 +96,7 @@ fn repair_warnings(fleet: &FleetState) -> Vec<String> {
     for spec in specs.filter(|spec| !spec.retiring) {
         let reason = match Mode::of(spec) {
             _ if !spec.auto_replace && spec.repair.is_empty() => {
-                "`health.auto_replace: false`".to_owned()
+                "`health.auto_replace: false` or `repair: []`".to_owned()
             }
             mode if mode < Mode::Repair => format!("`mode: {mode}`"),
             _ if spec.external.is_none()
@@ -248,7 +248,7 @@ pools:
 ";
         let store = fleet_with(navarch_config::parse_fleet(yaml, "").unwrap());
         let expected = [
-            "off in pools b, c (`health.auto_replace: false`)",
+            "off in pools b, c (`health.auto_replace: false` or `repair: []`)",
             "off in pool e (`mode: observe`)",
             "off in pool f (providers with `mode: observe`)",
         ];

@@ -8,8 +8,8 @@ use navarch_fleet::{
 use navarch_proto::{
     api::{GpuMetrics, GpuProcesses, Incident, NodeStatus},
     fleet::{
-        CancelOperation, CreateOperation, DrainNode, NotifierSpec, TerminateInstance, Witness,
-        Workload, proposal::Kind,
+        CancelOperation, CreateOperation, DrainNode, NotifierSpec, RecordTermination,
+        TerminateInstance, Witness, Workload, proposal::Kind,
     },
 };
 
@@ -139,6 +139,20 @@ async fn surplus_machine_keeps_serving_until_its_gpus_have_been_idle_for_ten_min
     fleet.configure(|spec| spec.pools[0].workload = Some(workload));
     fleet.run(1).await;
     assert_eq!(fleet.world.fleet().operations().count(), 2);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn scale_down_records_the_idle_process_that_it_ends() {
+    let mut fleet = busy("").await;
+    fleet.controllers.push(Box::new(fleet.world.drainer()));
+    serve(&mut fleet, 600).await;
+    fleet.scale(0);
+    for _ in 0..3 {
+        serve(&mut fleet, 600).await;
+    }
+    let gone = RecordTermination { instance_id: "i1".to_owned(), ..RecordTermination::default() };
+    fleet.world.accept(Kind::RecordTermination(gone));
+    assert_eq!(fleet.world.events("job-ended").len(), 1);
 }
 
 /// Sends heartbeats like the Go daemon's for `seconds`, and returns the name of the node's occupancy.

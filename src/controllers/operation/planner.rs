@@ -4,8 +4,9 @@ use navarch_agent_protocol::command_failure::is_gpu_in_use;
 use navarch_fleet::{
     Cause, Clearance, Decision, Denial, Feature, FleetState, GPU_PARAMETER, Gate, GateRule,
     Instance, LogTime, Node, Observed, Obstacle, Occupancy, Operation, RepairScope, Step, Wait,
-    limits::MAX_REFRESHED,
+    limits::MAX_REFRESHED, process_jobs,
 };
+use navarch_proto::api::JobRecord;
 use navarch_proto::fleet::{
     AdvanceOperation, HoldReplacement, PoolSpec, RefreshNodes, RequestInstance, Witness,
     advance_operation::Change, proposal::Kind, refresh_nodes::Entry,
@@ -218,6 +219,9 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         if let (Step::ResetGpu, RepairScope::Gpu(uuid)) = (step, self.fleet.scope(node)) {
             start.gpu_uuid = uuid;
         }
+        if (operation.cause, step) == (Cause::ScaleDown, Step::Terminate) && start.jobs.is_empty() {
+            start.jobs = self.idle_processes(node);
+        }
         self.await_readiness(node, operation).map_err(Delay::Brief)?;
         if let Some(reason) = self.skip_reason(node, step, start.witness()) {
             self.steps.push(Kind::AdvanceOperation(advance(operation, Change::Skip, reason)));
@@ -227,6 +231,17 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         self.gate.charge(node);
         self.steps.push(Kind::AdvanceOperation(start));
         Ok(())
+    }
+
+    /// Returns the processes that a scale-down ends although they do not count as work, so that their
+    /// owners can learn of it.
+    fn idle_processes(&self, node: &Node) -> Vec<JobRecord> {
+        let report = self.liveness.witnesses().processes(node.number).filter(|(report, _)| {
+            report.in_use
+                && self.fleet.supports(Feature::Effects)
+                && self.fleet.has_agent_witness(node)
+        });
+        report.map_or_default(|(report, _)| process_jobs(&report.processes))
     }
 
     /// Returns why a repair is impossible, so that the next one must be tried.

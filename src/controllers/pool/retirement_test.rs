@@ -122,8 +122,9 @@ async fn new_leader_resumes_pool_removal(#[values(1, HIGHEST_LEVEL)] level: u32)
     assert_eq!(fleet.pool_counts("a").occupancy(), 2, "the booting instance needs no drain");
     world.new_session();
     let mut loops = Loops::new(&world);
+    world.advance(3_600).await;
     world.workloads.answer_statuses([true; 8].map(crate::testing::workloads::status));
-    for _ in 0..12 {
+    for _ in 0..6 {
         loops.pass(&world);
         world.advance(1).await;
     }

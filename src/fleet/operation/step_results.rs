@@ -14,6 +14,7 @@ use crate::{
     health::condition::{Condition, ConditionSource},
     instance::state::InstanceState,
     node::{model::Node, scheduling_state::SchedulingState},
+    problem::model::Problem,
     state::FleetState,
     time::LogTime,
 };
@@ -206,16 +207,22 @@ impl FleetState {
             return None;
         }
         // Without a workload system to ask, nothing shows when the jobs have ended.
-        let (wait_ms, why) =
-            if self.supports(Feature::LeaderPlans) && !self.has_system_witness(node) {
-                (self.settings.heartbeat_timeout_ms, "the lost node's jobs may still be running")
-            } else {
-                (
-                    DRAIN_LIMIT_MS,
-                    "the workload system has not reported the lost node as drained for an hour",
-                )
-            };
-        let remedy = "if its jobs are dead, run `navarch instance terminate --force`";
-        (started_at.plus_ms(wait_ms) <= now).then(|| Transition::Block(format!("{why}; {remedy}")))
+        let (wait_ms, why) = match self.instance_of(node) {
+            Some(instance)
+                if self.supports(Feature::LeaderPlans) && !self.has_system_witness(node) =>
+            {
+                let terminate = Problem::command("instance terminate", instance.id.as_str());
+                let why = format!(
+                    "the lost node's jobs may still be running; if they are dead, run `{terminate} --force`"
+                );
+                (self.settings.heartbeat_timeout_ms, why)
+            }
+            _ => {
+                let why = "the workload system has not reported the lost node as drained for an hour; \
+                           if its jobs are dead, run `navarch instance terminate --force`";
+                (DRAIN_LIMIT_MS, why.to_owned())
+            }
+        };
+        (started_at.plus_ms(wait_ms) <= now).then_some(Transition::Block(why))
     }
 }

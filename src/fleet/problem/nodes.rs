@@ -73,6 +73,10 @@ pub(super) fn problems(fleet: &FleetState, now: LogTime) -> Vec<Problem> {
 
 fn blocked(node: &Node, operation: &Operation) -> Option<Problem> {
     let step = operation.step().filter(|_| operation.state == OperationState::Blocked)?;
+    // The leader's next plan cancels the drain of a node that is back.
+    if (operation.cause, step) == (Cause::Unreachable, Step::Drain) && !node.is_lost() {
+        return None;
+    }
     let (id, message) = (operation.id, &operation.message);
     let text = format!("operation {id} on node {} is blocked at step {step}: {message}", node.id);
     let problem = Problem::of_node(ProblemKind::OperationBlocked, node, text);

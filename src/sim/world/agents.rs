@@ -4,7 +4,7 @@ use std::{
 };
 
 use navarch_fake_cloud::agents::{Loads, NodeFault, health_report};
-use navarch_fleet::{NodeCommand, REPAIR_LABEL, RepairAction};
+use navarch_fleet::{AGENT_LABEL, NodeCommand, REPAIR_LABEL, RepairAction};
 use navarch_host::{Mutex, SharedRng};
 use navarch_proto::{
     api::{
@@ -277,6 +277,8 @@ impl Agent {
         let mut labels: BTreeMap<_, _> = machine.labels.clone().into_iter().collect();
         let repairs = [RepairAction::ResetGpu, RepairAction::Reboot].map(RepairAction::name);
         labels.insert(REPAIR_LABEL.to_owned(), repairs.join(","));
+        // Without this label, the simulated utilization would count as a job.
+        labels.insert(AGENT_LABEL.to_owned(), env!("CARGO_PKG_VERSION").to_owned());
         RegisterNodeRequest {
             node_id: machine.id.clone(),
             provider: self.provider.clone(),

@@ -1,6 +1,8 @@
 //! Detects configuration changes that remove machines from a pool whatever its load: a lower
 //! `max_nodes`, fewer spares, or a schedule that allows fewer machines now.
 
+use std::collections::BTreeSet;
+
 use navarch_fleet::{FleetState, Instance, Now, Pool, some_of};
 use navarch_proto::{api::ApplyFleetRequest, fleet::PoolSpec};
 use navarch_scaling::{Limits, PoolView, ScaleDownPlan, decide};
@@ -31,7 +33,9 @@ pub(super) fn check(
         }
         let (before, after) = (settled(api, old, pool, now), settled(api, new, pool, now));
         let plan = ScaleDownPlan::of(next, &api.liveness, &after, now.fleet);
-        if plan.count <= ScaleDownPlan::of(fleet, &api.liveness, &before, now.fleet).count {
+        let earlier = ScaleDownPlan::of(fleet, &api.liveness, &before, now.fleet);
+        if plan.count <= earlier.count {
+            notes.extend(end_of_serving(name, &earlier, &plan));
             continue;
         }
         let (size, left) = (fleet.pool_counts(name).size(), next.wanted_size(&after));
@@ -41,7 +45,7 @@ pub(super) fn check(
             notes.push(change);
         } else {
             let nodes = some_of(busy, NAMED_NODES);
-            dangers.push(format!("{change}, which drains nodes that may have work: {nodes}"));
+            dangers.push(format!("{change}, which removes nodes that may have work: {nodes}"));
         }
     }
     if !request.force && !request.dry_run && !dangers.is_empty() {
@@ -53,6 +57,21 @@ pub(super) fn check(
     let note = if request.force { "" } else { " (needs --force)" };
     notes.extend(dangers.into_iter().map(|danger| format!("warning: {danger}{note}")));
     Ok(notes)
+}
+
+/// Warns if machines that have kept serving above the pool's target are now removed with their work.
+fn end_of_serving(
+    pool: &str,
+    earlier: &ScaleDownPlan<'_>,
+    plan: &ScaleDownPlan<'_>,
+) -> Option<String> {
+    let serving: BTreeSet<_> = earlier.serving.iter().map(|one| &one.id).collect();
+    let removed = plan.removals().into_iter().filter(|one| serving.contains(&one.id));
+    let nodes: Vec<_> = removed.filter_map(|one| one.node_id.as_ref()).collect();
+    (!nodes.is_empty()).then(|| {
+        let nodes = some_of(nodes, NAMED_NODES);
+        format!("warning: pool {pool} now removes surplus nodes whose GPUs are in use: {nodes}")
+    })
 }
 
 /// Returns the pool with the target that `spec` gives it now without any metrics.
@@ -89,7 +108,8 @@ fn busy_removals<'a>(
         removals.sort_by_cached_key(|instance| busy_node(instance).is_some());
         removals.truncate(plan.count);
     }
-    // Nodes in maintenance make up the rest, once their maintenance has ended.
+    // Machines that keep serving follow once they are idle, and nodes in maintenance after that.
+    removals.extend(plan.serving.iter().take(plan.count - removals.len()));
     let nodes = fleet.nodes_in_pool(pool.name.as_str());
     let protected = nodes.filter(|node| fleet.is_protected_from_scale_down(node, now.fleet));
     let later = protected.filter_map(|node| fleet.instance_of(node));

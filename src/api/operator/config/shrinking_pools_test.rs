@@ -71,7 +71,7 @@ impl Fixture {
 async fn lower_max_nodes_that_removes_a_busy_machine_is_applied_only_with_force() {
     let pool = Fixture::new(TWO, [Some(90.0), Some(50.0)]);
     let refusal = pool.apply(ONE, false, false).await.unwrap_err();
-    let expected = "from 2 to 1, which drains nodes that may have work: m2; apply with --force";
+    let expected = "from 2 to 1, which removes nodes that may have work: m2; apply with --force";
     assert!(refusal.message().contains(expected), "{refusal}");
     assert_eq!(pool.store.view().fleet.pool("a").unwrap().target, 2);
     assert!(pool.apply(ONE, false, true).await.unwrap().ends_with("m2"));
@@ -127,4 +127,8 @@ async fn machine_with_a_process_on_idle_gpus_counts_as_busy() {
         pool.liveness.witnesses().record_processes(node.number, processes, pool.store.log_time());
     }
     assert!(pool.needs_force(ONE).await);
+    pool.apply(ONE, false, true).await.unwrap();
+    let keys = "max_nodes: 1, scheduler: {ignore_gpu_processes: true}";
+    let notes = pool.apply(keys, true, false).await.unwrap();
+    assert!(notes.ends_with("now removes surplus nodes whose GPUs are in use: m1"), "{notes}");
 }

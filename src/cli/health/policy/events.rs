@@ -139,7 +139,7 @@ impl Node {
 mod tests {
     use super::*;
 
-    const OTHER: &str = "built-in/other-xid";
+    const OTHER: &str = "other-xid";
     const XID: &str =
         r#"{"eventType": "HEALTH_EVENT_TYPE_XID", "gpuIndex": 3, "metrics": {"xid_code": "63"}"#;
 

@@ -294,10 +294,11 @@ impl FleetState {
             && node.operator_hold().is_none_or(|hold| hold.drain.is_none());
         let is_idle = is_removal && self.are_processes_idle(node, report);
         if report.in_use && is_metered {
-            let id = "any work that has used the GPUs in the last 10 minutes".to_owned();
-            Some((Occupancy::Busy(vec![JobRecord { id, ..JobRecord::default() }]), *at))
+            let [id, name] =
+                ["possible work", "GPUs not seen idle for 10 minutes"].map(str::to_owned);
+            Some((Occupancy::Busy(vec![JobRecord { id, name, ..JobRecord::default() }]), *at))
         } else if report.in_use && !is_idle {
-            Some((Occupancy::Busy(jobs(&report.processes)), *at))
+            Some((Occupancy::Busy(process_jobs(&report.processes)), *at))
         } else if !node.is_fresh(*at, *at, now) {
             unknown(pending)
         } else if report.error.is_empty()
@@ -343,7 +344,8 @@ impl Node {
     }
 }
 
-fn jobs(processes: &[GpuProcess]) -> Vec<JobRecord> {
+/// Describes the processes in a report that says that the GPUs are in use.
+pub fn process_jobs(processes: &[GpuProcess]) -> Vec<JobRecord> {
     let job = |id: String, name: String| JobRecord { id, name, ..JobRecord::default() };
     match processes {
         [] => vec![job("the GPU processes".to_owned(), String::new())],

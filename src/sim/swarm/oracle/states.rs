@@ -320,7 +320,7 @@ fn ignores_queue(world: &World, fleet: &FleetState, pool: usize) -> Option<Findi
 }
 
 /// Finds a pool above its target. If nothing keeps new work away, a working machine may stay, but then
-/// the operator must be told.
+/// a problem must say so.
 fn has_surplus(
     world: &World,
     fleet: &FleetState,
