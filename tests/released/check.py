@@ -137,9 +137,12 @@ class Release:
         return [done.stderr for done in runs if done.returncode != 0]
 
     def changes(self, data: Path) -> list[str]:
-        """Returns the changes that reapplying the fleet's original configuration would make."""
+        """Returns the changes that reapplying the fleet's original configuration would make, after the changelog's upgrade steps."""
+        upgraded, predictive = data / "upgraded.yaml", '- type: "predictive"\n'
+        text = (data / "r1.yaml").read_text()
+        upgraded.write_text(text.replace(predictive, predictive + "          scale_down: false\n"))
         call_here = ["--server", f"127.0.0.1:{PORT}", "--output", "json"]
-        done = verbs.run(self.binary, *call_here, "apply", "--dry-run", "-f", data / "r1.yaml")
+        done = verbs.run(self.binary, *call_here, "apply", "--dry-run", "-f", upgraded)
         return [done.stderr] if done.returncode != 0 else list(json.loads(done.stdout)["changes"])
 
     def hold_pools(self) -> list[str]:
