@@ -98,6 +98,17 @@ async fn webhook_without_a_status_url_does_not_answer_for_an_agent_that_cannot_s
     assert!(matches!(seen.occupancy, Occupancy::Unknown(_)), "{seen:?}");
 }
 
+/// Makes the other agents report GPU processes too.
+fn register_witnesses(fleet: &Fixture) {
+    for number in 2..=5 {
+        fleet.register_with(
+            &[("pool", "a"), (GPU_PROCESSES_LABEL, "true")],
+            &format!("m-i{number}"),
+            "boot-1",
+        );
+    }
+}
+
 /// Reports a process on each of the five machines. That of `NODE` has not computed for `idle_seconds`.
 async fn serve(fleet: &mut Fixture, idle_seconds: u64) {
     for node in fleet.world.fleet().nodes() {
@@ -112,13 +123,7 @@ async fn serve(fleet: &mut Fixture, idle_seconds: u64) {
 #[tokio::test(flavor = "current_thread")]
 async fn surplus_machine_keeps_serving_until_its_gpus_have_been_idle_for_ten_minutes() {
     let mut fleet = busy("").await;
-    for number in 2..=5 {
-        fleet.register_with(
-            &[("pool", "a"), (GPU_PROCESSES_LABEL, "true")],
-            &format!("m-i{number}"),
-            "boot-1",
-        );
-    }
+    register_witnesses(&fleet);
     serve(&mut fleet, 599).await;
     fleet.scale(3);
     fleet.run(2 * HOUR).await;
@@ -144,9 +149,10 @@ async fn surplus_machine_keeps_serving_until_its_gpus_have_been_idle_for_ten_min
 #[tokio::test(flavor = "current_thread")]
 async fn scale_down_records_the_idle_process_that_it_ends() {
     let mut fleet = busy("").await;
+    register_witnesses(&fleet);
     fleet.controllers.push(Box::new(fleet.world.drainer()));
     serve(&mut fleet, 600).await;
-    fleet.scale(0);
+    fleet.scale(4);
     for _ in 0..3 {
         serve(&mut fleet, 600).await;
     }

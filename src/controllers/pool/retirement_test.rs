@@ -48,7 +48,7 @@ impl Loops {
             provisioner: Provisioner::new(Arc::clone(&world.providers)),
             scale_down: ScaleDown::new(Arc::clone(&world.liveness)),
             replacer: Replacer::new(Arc::clone(&world.providers), Arc::clone(&world.liveness)),
-            operations: world.operations(),
+            operations: Operations { schedulers: world.schedulers(), ..world.operations() },
             drainer: world.drainer(),
             terminator: Terminator::new(Arc::clone(&world.providers), world.schedulers()),
             retirement: Retirement::default(),
