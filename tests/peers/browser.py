@@ -223,15 +223,21 @@ def enter_in_a_field_changes_nothing(browser: Browser, group: Group) -> None:
 
 
 def clearing_a_fault_needs_confirmation(browser: Browser, group: Group) -> None:
-    """The fault occurs after the page was rendered, while the operator is typing."""
+    """The fault occurs after the page was rendered, while the operator is typing. The uncordon keeps it."""
     node = group.nodes()[9]
     group.navarch("cordon", node, "--reason", "new cables")
     browser.go(group.url(1, f"/ui/node?id={node}"))
     wait_for("the cordon", lambda: "cordoned" in browser.text("#state"), browser.text)
     browser.focus("#act [name=reason]")
-    browser.press("ticket 4417")
+    browser.press("cables are done")
     group.report_xid_79(node)
     wait_for("the fault beside the form", lambda: "XID 79" in browser.text("#state"), browser.text)
+    browser.click("[value=uncordon]")
+    wait_for("the end of the cordon", lambda: "new cables" not in browser.text("#state"), browser.text)
+    browser.go(group.url(1, f"/ui/node?id={node}"))
+    assert "XID 79" in browser.text("#state"), browser.text()
+    browser.focus("#act [name=reason]")
+    browser.press("ticket 4417")
     browser.click("[value=clear-faults]")
     wait_for("the confirmation", lambda: "XID 79" in browser.text("#confirm"), browser.text)
     assert "ticket 4417" not in group.navarch("events", "--subject", node)

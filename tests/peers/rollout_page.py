@@ -112,14 +112,18 @@ class Page:
         self.machines.lose_gpu(machine)
         fleet.wait("the fault", lambda: self.group.node(machine)["conditions"])
         fleet.watch()
-        shown = self.run(self.take(BY_HAND), node)
-        assert "new network card" in shown and "XID 79" in shown, shown
         steps = [event for event in fleet.events()[before:] if event["kind"] == "operation-step-started"]
         assert not steps and self.machines.history() == history, f"a node in maintenance was repaired: {steps}"
-        self.run(self.take(BY_HAND), node)
+        shown = self.run(self.take(BY_HAND), node)
+        assert "XID 79" in shown, shown
+        fleet.wait("the reboot", self.machines.runs)
+        # The next boot has an empty kernel log.
+        (self.machines.folder / f"{machine}.kmsg").write_text("")
+        fleet.complete_programs()
         fleet.wait("the node's return to service", fleet.is_whole)
+        assert self.machines.history()[machine] == [*history[machine], "reboot"], self.machines.history()
         assert set(fleet.machine_ids("created")) == self.group.nodes("active") == fleet.originals
-        fleet.log(f"{BY_HAND}: the node was left alone despite a fault, and returned to service")
+        fleet.log(f"{BY_HAND}: the node was left alone despite a fault, and was repaired after its uncordon")
 
     def change_an_image(self) -> None:
         fleet = self.fleet
