@@ -290,6 +290,9 @@ def hand_over(site: Site) -> None:
     (GPUS / "slow").unlink()
     site.wait("the end of the reset", IS_OPEN.exists)
     site.kill_leader()
+    site.wait("the wait for the replicas", lambda: "needed for Navarch's majority" in json.dumps(site.query("operation list")))
+    assert not REBOOTS.read_text()
+    show_replicas = hide_replicas(site)
     site.wait("the signal to systemd", REBOOTS.read_text)
     site.kill_leader()
     allow_deletion = deny_deletion(site)
@@ -301,11 +304,26 @@ def hand_over(site: Site) -> None:
     site.wait_for_step("await-owner")
     site.kill_leader()
     assert site.send("GET", NODE_PATH)["metadata"]["deletionTimestamp"]
+    show_replicas()
     replace_machine(site)
     site.wait_for_service()
     site.finish(site.start_job())
     deletions = [code for verb, resource, code in site.cluster.audit() if (verb, resource) == ("delete", "nodes") and code != 422]
     assert (RESETS.read_text(), REBOOTS.read_text(), deletions, site.query("operation list")) == ("x", "x", [200], [])
+
+
+def hide_replicas(site: Site) -> Callable[[], None]:
+    """The cluster's only node runs all replicas. Under another owner, Navarch does not recognize their Pods, as if they ran elsewhere."""
+    owners = {one["metadata"]["name"]: one["metadata"]["ownerReferences"] for one in site.pods("navarch")}
+    uid = site.send("POST", f"{OWN}/configmaps", {"metadata": {"name": "elsewhere"}})["metadata"]["uid"]
+    disposable = {"cluster-autoscaler.kubernetes.io/safe-to-evict": "true"}
+
+    def assign(references: Any) -> None:
+        for name, own in owners.items():
+            site.send("PATCH", f"{OWN}/pods/{name}", {"metadata": {"ownerReferences": references or own, "annotations": disposable}})
+
+    assign([{"apiVersion": "v1", "kind": "ConfigMap", "name": "elsewhere", "uid": uid, "controller": True}])
+    return lambda: assign(None)
 
 
 def deny_deletion(site: Site) -> Callable[[], Any]:
