@@ -373,3 +373,13 @@ events: [
   {at: 2221, target: 0, command: {kind: raise-level}},
   {at: 2221, target: 0, command: {kind: raise-level}},
   ]
+---
+# states-are-true: the finished drain of a node without a list of processes cannot be reopened
+seed: 127
+level: 4
+duration: 14400
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 1, nodes: 8, max_nodes: 8, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 1600, target: 37, command: {kind: drain, lasts: 3600, deadline: null}},
+  {at: 4174, target: 16, fault: {kind: stray-job, lasts: 600, listed_after: null}},
+  ]
