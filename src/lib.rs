@@ -78,7 +78,6 @@
 
 // Only the names in this file are a stable API. They are listed one by one, because the crates also
 // export items that only other crates of the workspace use.
-#![allow(deprecated, reason = "released names are re-exported too")]
 
 pub use navarch_fleet as fleet;
 pub use navarch_host as host;
@@ -94,23 +93,23 @@ pub mod agent {
     /// Access to the GPUs of a machine.
     pub mod gpu {
         pub use navarch_agent::gpu::{
-            DriverFault, DriverFaultKind, Fabric, FakeGpus, GpuError, GpuEvents, GpuLinks, GpuNews,
+            DriverFault, DriverFaultKind, Fabric, FakeGpus, GpuError, GpuEvents, GpuLinks,
             GpuReading, GpuSource, NoGpus, NvmlGpus, XidWatch, detect,
         };
     }
 
     /// Heartbeat timing.
     pub mod heartbeat {
-        pub use navarch_agent::heartbeat::{LONGEST_CALL, after_beat, next_heartbeat_delay};
+        pub use navarch_agent::heartbeat::{LONGEST_CALL, next_heartbeat_delay};
     }
 }
 
 /// The API handlers, metrics and web UI of a replica.
 pub mod api {
     pub use navarch_api::{
-        Api, ApiParts, CertificateProblems, ControllerReports, Dispatcher, Doors, Forward,
-        OwnNames, RelayedCalls, ReplicaAddresses, SecuritySettings, TokenAuthorizer, TokenGate,
-        Tokens, event_stream, probes, probes_behind, program, services, ui,
+        Api, ApiParts, CertificateProblems, ControllerReports, Dispatcher, RelayedCalls,
+        ReplicaAddresses, SecuritySettings, TokenAuthorizer, Tokens, event_stream, probes,
+        probes_behind, program, services, ui,
     };
 
     /// The Connect protocol, translated to gRPC.
@@ -164,7 +163,7 @@ pub mod client {
 pub mod config {
     pub use navarch_config::{
         BackupConfig, CertificateFiles, Config, ConfigError, DurationError, InitialReplica,
-        Problem, Problems, ReplicaConfig, Timings, TlsFiles, dev_file, diff, diff_telling,
+        Problem, Problems, ReplicaConfig, Timings, TlsFiles, dev_file, diff,
         diff_with_removal_notes, format_millis, load, parse, parse_duration, parse_fleet,
     };
 }
@@ -172,8 +171,7 @@ pub mod config {
 /// The control loops that run on the leader.
 pub mod controllers {
     pub use navarch_controllers::{
-        Build, BuildChannels, ControllerParts, NotifierFactory, Notifiers, ProviderFactory,
-        Providers, all,
+        ControllerParts, NotifierFactory, Notifiers, ProviderFactory, Providers, all,
     };
 }
 
@@ -186,8 +184,8 @@ pub mod fake_cloud {
     /// The agents of fake machines.
     pub mod agents {
         pub use navarch_fake_cloud::agents::{
-            AgentOptions, Ailment, Ailments, Beats, HeartbeatLog, HeartbeatPeriod, Loads,
-            NodeFault, NodeFaults, Receipt, Receipts, SimulatedAgents, Stretch,
+            AgentOptions, HeartbeatLog, HeartbeatPeriod, Loads, NodeFault, NodeFaults, Receipt,
+            Receipts, SimulatedAgents,
         };
     }
 
@@ -202,17 +200,8 @@ pub mod fake_cloud {
     /// Faults that the fake cloud can inject.
     pub mod faults {
         pub use navarch_fake_cloud::faults::{
-            Fault, FaultKind, FaultPlan, Faults, Hit, InjectedFault, InvalidFaultPlan, Operation,
-            PlanRefused, STALE_LIMIT,
-        };
-    }
-
-    /// The old name of [`audit_log`].
-    #[deprecated(since = "0.2.0", note = "renamed to `audit_log`")]
-    pub mod ledger {
-        pub use navarch_fake_cloud::ledger::{
-            AuditLogClosed, AuditLogEntry, AuditLogFile, AuditLogWriter, Change, Effect,
-            LedgerClosed, LedgerEntry, LedgerFile, LedgerWriter, Line, Replay, Slot, Written,
+            Fault, FaultKind, FaultPlan, Faults, InjectedFault, InvalidFaultPlan, Operation,
+            STALE_LIMIT,
         };
     }
 }
@@ -220,61 +209,50 @@ pub mod fake_cloud {
 /// Policies that evaluate health reports.
 pub mod health {
     pub use navarch_health::{
-        CHECK_NAME, HealthEvaluator, Judge, JudgeError, Past, Policy, PolicyError, ReportContext,
-        ReportError, RuleFailure, ShadowedRule, Verdict,
+        CHECK_NAME, HealthEvaluator, Policy, PolicyError, ReportContext, ReportError, RuleFailure,
+        ShadowedRule, Verdict,
     };
 }
 
 /// Leader sessions, and the trait that controllers implement.
 pub mod leader {
     pub use navarch_store::leader::{
-        Controller, ControllerSet, Doubt, Leader, LeaderParts, LeaderSession, LeaseUnconfirmed,
-        Report, Reports, Tenure,
-    };
-}
-
-/// The old name of [`store`].
-#[deprecated(since = "0.2.0", note = "renamed to `store`")]
-pub mod ledger {
-    pub use navarch_store::{
-        Adopting, Agreement, Author, Committed, Consensus, FleetMachine, FleetStore,
-        LeadershipState, Ledger, LocalFault, LocalGroup, NextLevel, PacedViews, ProposeError,
-        ReadError, SavedError, SessionClock, Standing, View, read_saved,
+        Controller, ControllerSet, Leader, LeaderParts, LeaderSession, LeaseUnconfirmed, Report,
+        Reports,
     };
 }
 
 /// The time of the last heartbeat of each node.
 pub mod liveness {
     pub use navarch_store::liveness::{
-        Beat, DigestLine, LastHeartbeat, Liveness, UTILIZATION_UNKNOWN, interval_hint_ms,
-        timeout_ms,
+        DigestLine, LastHeartbeat, Liveness, UTILIZATION_UNKNOWN, interval_hint_ms, timeout_ms,
     };
 }
 
 /// The metrics that autoscaling uses.
 pub mod metrics_source {
     pub use navarch_scaling::metrics_source::{
-        AutoscalerPass, Environment, Figure, Figures, Found, Heartbeats, MetricValue, MetricsQuery,
-        MetricsSource, PoolMetricValues, Prometheus, Pushed, Question, Reading, ResolvedMetrics,
-        Round, Sources, TimedValue, built_in, in_service,
+        AutoscalerPass, Environment, Heartbeats, MetricValue, MetricsQuery, MetricsSource,
+        PoolMetricValues, Prometheus, Pushed, ResolvedMetrics, Sources, TimedValue, built_in,
+        in_service,
     };
 }
 
 /// Notifications for workload systems and observers.
 pub mod notify {
     pub use navarch_notify::{
-        Channels, DrainStatus, Environment, HealthTransition, InstanceFailure, InstanceObserver,
+        DrainStatus, Environment, HealthTransition, InstanceFailure, InstanceObserver,
         NodeHealthObserver, Noop, Notice, NotificationTargets, Notifier, NotifyError, Observers,
-        Webhook, WebhookParts, has_workload_system, tells_workloads,
+        Webhook, WebhookParts, has_workload_system,
     };
 }
 
 /// Cloud providers.
 pub mod provider {
     pub use navarch_provider::{
-        BuildOwn, CallRate, Conclusion, CustomProviderFactory, CustomProviders, HostFault,
-        InstanceType, Machine, MachineEnd, MachineState, Order, OrderCheck, OrderSpec,
-        OwnProviders, Provider, ProviderError, Reservation, Restart, RetryAdvice, Termination,
+        CallRate, CustomProviderFactory, CustomProviders, HostFault, InstanceType, Machine,
+        MachineEnd, MachineState, Order, OrderCheck, OrderSpec, Provider, ProviderError,
+        Reservation, Restart, RetryAdvice, Termination,
     };
 
     /// Instance types and their prices.
@@ -288,8 +266,8 @@ pub mod provider {
     /// An in-memory provider.
     pub mod fake {
         pub use navarch_provider::fake::{
-            AgentBooter, AgentHandle, AgentLauncher, CloudFault, CloudOptions, FakeProvider,
-            Filter, MachineHost, NoAgents, Ordered, Page, Refusal, SimulatedCloud, Terminated,
+            AgentHandle, AgentLauncher, CloudFault, CloudOptions, FakeProvider, Filter,
+            MachineHost, NoAgents, Ordered, Page, Refusal, SimulatedCloud, Terminated,
         };
     }
 
@@ -319,9 +297,9 @@ pub mod provider {
 /// Autoscaling strategies.
 pub mod scaling {
     pub use navarch_scaling::{
-        Autoscaler, Autoscalers, Cause, CustomNameError, Decision, Gates, Limits, Needs, Origins,
-        OwnNameError, PoolView, Sample, ScalingHolds, check_custom_name, check_own_name, decide,
-        from_inputs, plan_target, to_inputs,
+        Autoscaler, Autoscalers, Cause, CustomNameError, Decision, Limits, Needs, Origins,
+        PoolView, Sample, ScalingHolds, check_custom_name, decide, from_inputs, plan_target,
+        to_inputs,
     };
 }
 
@@ -333,19 +311,17 @@ pub mod server {
 /// Simulated fleets for testing policies.
 pub mod sim {
     pub use navarch_sim::{
-        BuiltInScenario, Done, ExecutedStep, Line, LiveOptions, Mode, PoolSample, Run, Sample,
-        Scenario, Shipped, SimError, Verdict, load, parse, run_fast, run_live, shipped,
-        write_report,
+        BuiltInScenario, ExecutedStep, Line, LiveOptions, Mode, PoolSample, Run, Sample, Scenario,
+        SimError, Verdict, load, parse, run_fast, run_live, shipped, write_report,
     };
 }
 
 /// A typed client of the replicated state.
 pub mod store {
     pub use navarch_store::{
-        Adopting, Agreement, Author, Committed, Consensus, FleetMachine, FleetStore,
-        LeadershipState, Ledger, LocalFault, LocalGroup, NextLevel, PacedViews, ProposeError,
-        ReadError, RestoredFleet, SavedError, SessionClock, SnapshotFileError, Standing,
-        ThrottledViews, View, read_saved,
+        Author, Committed, Consensus, FleetMachine, FleetStore, LeadershipState, LocalFault,
+        LocalGroup, NextLevel, ProposeError, ReadError, RestoredFleet, SessionClock,
+        SnapshotFileError, ThrottledViews, View, read_saved,
     };
 }
 

@@ -204,9 +204,7 @@ fn collect(folder: &Path, extensions: &[&str], files: &mut Vec<(String, String)>
         let path = entry.unwrap().path();
         let name = path.strip_prefix(workspace_path("")).unwrap().to_str().unwrap().to_owned();
         if !path.is_dir() {
-            let is_recorded = name == "tests/released/paths.rs";
-            let extension = path.extension().filter(|_| !is_recorded);
-            if extension.is_some_and(|found| extensions.iter().any(|one| found == *one)) {
+            if path.extension().is_some_and(|found| extensions.iter().any(|one| found == *one)) {
                 files.push((name, fs::read_to_string(&path).unwrap()));
             }
         } else if name != "target" && !name.starts_with('.') && !path.join("commit.txt").exists() {

@@ -16,9 +16,3 @@ mod group;
 #[path = "../src/connect/tests/protocols/raw.rs"]
 mod raw;
 mod sim;
-
-/// Compiles a `use` declaration for every public path of each release.
-#[allow(deprecated, unused_imports, reason = "the declarations only have to compile")]
-mod released_paths {
-    include!("released/paths.rs");
-}

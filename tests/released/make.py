@@ -47,10 +47,6 @@ BUF = ROOT / "target/peers/bin/buf"
 UNMANAGED = [f"own-{number}" for number in range(6)]
 # Number of polls, one second apart, that must see the same last event. This exceeds the controllers' intervals.
 STABLE_POLLS = 6
-# A release's example keeps using names that later become deprecated aliases.
-ALLOW_DEPRECATED = """
-#![allow(deprecated, reason = "names of that release are kept as aliases of the present ones")]
-"""
 # The Cargo.toml entry that makes `cargo test` run the release's embedding example.
 TARGET = """
 [[test]]
@@ -202,13 +198,12 @@ def record_embedding_example(folder: Path) -> None:
     """Copies the embedding example, unless an earlier release has the same one. Each copy is one more binary to link."""
 
     def read(program: Path) -> dict[str, str]:
-        return {file.name: file.read_text().replace(ALLOW_DEPRECATED, "") for file in program.iterdir()}
+        return {file.name: file.read_text() for file in program.iterdir()}
 
     example = ROOT / "examples/embedded"
     if any(read(recorded) == read(example) for recorded in HERE.glob("*/embedded")):
         return
-    program = shutil.copytree(example, folder / "embedded") / "main.rs"
-    program.write_text(program.read_text().replace("\nmod ", ALLOW_DEPRECATED + "\nmod ", 1))
+    shutil.copytree(example, folder / "embedded")
 
 
 def make(binary: Path, folder: Path) -> None:

@@ -12,8 +12,6 @@
 //! | `simulation` | simulated agents, which call the replica's API like real ones |
 //! | `fleet.yaml` | the configuration |
 
-#![allow(deprecated, reason = "names of that release are kept as aliases of the present ones")]
-
 mod backlog;
 mod racks;
 mod recorder;
