@@ -33,16 +33,18 @@ AGENT = {"enabled": True, "existingSecret": "agent", "nodeSelector": {"gpu": "tr
 VOLUMES = {"extraVolumes": [{"name": "more", "emptyDir": {}}], "extraVolumeMounts": [{"name": "more", "mountPath": "/more"}]}
 NEW = {"tls": {"existingSecret": ""}, "tokens": {"existingSecret": ""}}
 BY_LABEL = {"a": {"external": {"node_selector": {"a": "1"}, "replace": "karpenter"}}, "b": {"external": {}, "mode": "cordon"}}
+OPT_OUTS = {"NAVARCH_ALLOW_PLAINTEXT_OUTBOUND": True, "NAVARCH_METRICS": "open"}
 # Each name is also a namespace.
 VALID: dict[str, Tree] = {
     "minimal": {},
     "observe": NEW,
+    "opt-out": {**NEW, "env": OPT_OUTS, "monitoring": {"podMonitor": {"enabled": True}}},
     "cordon": {**NEW, **VOLUMES, "mode": "cordon", "config": {"pools": {"gpus": {"spares": 1}}}},
     "repair": {"mode": "repair", "tls": {"publicSecret": "public"}, "config": {"pools": BY_LABEL}},
     "single": {
         "replicas": 1, "initialReplicas": 1, "separateNodes": False, "networkPolicy": {"enabled": False},
         "agent": {**AGENT, "runtimeClassName": "", "extraArgs": ["--fake-gpus=2"]},
-        "monitoring": {"podMonitor": {"enabled": True}, "prometheusRule": {"enabled": True}},
+        "monitoring": {"podMonitor": {"enabled": True, "tokenSecret": "viewer"}, "prometheusRule": {"enabled": True}},
     },
     "full": {
         **VOLUMES, "replicas": 5, "image": {"pullSecrets": ["pull"]}, "tls": {"publicSecret": "public"},
@@ -80,7 +82,7 @@ INVALID: dict[str, Tree] = {
     "remove config.server.require_token": {"config": {"server": {"require_token": False}}},
     "the release's namespace": {"rbac": {"providerNamespaces": ["invalid"]}},
     "must differ": {"agent": {**AGENT, "existingSecret": "tokens"}},
-    "podMonitor.tokenSecret": {"config": {"server": {"metrics": "token"}}, "monitoring": {"podMonitor": {"enabled": True}}},
+    "podMonitor.tokenSecret": {"monitoring": {"podMonitor": {"enabled": True}}},
 }
 
 
@@ -232,6 +234,16 @@ def check_command_lines(programs: Programs, objects: Tree) -> None:
 
     wait_for("the agent's node", is_registered)
     assert "token" in run(PROGRAM, "get", "gpu-1", env={"XDG_CONFIG_HOME": admin["XDG_CONFIG_HOME"]}, fails=True)
+    wait_for("a backup on the volume", lambda: list(root.glob("var/lib/navarch/data-backups/*.snapshot")))
+
+    # The chart's notes create this token for the PodMonitor.
+    (command,) = re.findall(r"\$navarch }} (token create .*)\) &&", Path(CHART, "templates/NOTES.txt").read_text())
+    token = run(PROGRAM, *command.split(), env=admin).rstrip("\n")
+    (endpoint,) = objects["PodMonitor"]["spec"]["podMetricsEndpoints"]
+    assert endpoint["authorization"] == {"credentials": {"name": "viewer", "key": "token"}}
+    scrape = ["curl", "-fsS", "--noproxy", "*", "--cacert", str(root / "etc/navarch-tls/ca.pem"), f"{endpoint['scheme']}://127.0.0.1:{public}/metrics"]
+    assert "401" in run(*scrape, fails=True)
+    assert 'node_id="gpu-1"' in run(*scrape, "--header", f"authorization: Bearer {token}")
 
 
 def define_kind(cluster: Cluster, kind: str) -> None:
@@ -310,6 +322,7 @@ def check(programs: Programs, helm: Helm) -> None:
         check_configuration(rendered[name])
     check_permissions_and_alerts(rendered["minimal"], rendered["full"])
     check_modes(helm, rendered)
+    assert {"name": "NAVARCH_ALLOW_PLAINTEXT_OUTBOUND", "value": "true"} in pod(rendered["opt-out"]["StatefulSet"])["containers"][0]["env"]
     check_released_values(helm, programs.folder)
     templates = [one["StatefulSet"]["spec"]["template"] for one in (rendered["minimal"], helm.render("minimal", {"replicas": 5}))]
     assert templates[0] == templates[1], "adding replicas restarts the others"
@@ -319,7 +332,7 @@ def check(programs: Programs, helm: Helm) -> None:
         assert expected in message, (expected, message)
     print(f"helm: {len(INVALID)} sets of invalid values are refused", flush=True)
     check_command_lines(programs, rendered["single"])
-    print("helm: the rendered agent registers with the rendered replica", flush=True)
+    print("helm: the rendered agent registers with the rendered replica, which takes backups and serves metrics only with a token", flush=True)
     if (HOME / "bin/kube-apiserver").exists() and ETCD.exists():
         check_installation(programs, helm, rendered)
         print("helm: the API server accepts each installation, and upgrades with the rights that installed the release", flush=True)

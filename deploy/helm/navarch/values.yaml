@@ -22,6 +22,8 @@ tokens:
 # Merged into each replica's file (docs/configuration.md). It is stored in a ConfigMap, so it must contain no secrets.
 # With a mode, every upgrade applies it to the fleet.
 config: {}
+# Environment variables of the replicas that are not secret, such as NAVARCH_ALLOW_PLAINTEXT_OUTBOUND: "true" (docs/security.md).
+env: {}
 # One HOST:PORT per replica, for launched machines outside the cluster. Requires tls.publicSecret.
 advertiseAddresses: []
 
@@ -83,7 +85,7 @@ monitoring:
   podMonitor:
     enabled: false
     interval: 15s
-    tokenSecret: ""          # a Secret with the key `token`; required if config.server.metrics is `token`
+    tokenSecret: ""          # required: a Secret with the key `token`; Helm prints the command that creates it
   prometheusRule:
     enabled: false
     runbookBaseUrl: ""       # URL of your copy of the repository

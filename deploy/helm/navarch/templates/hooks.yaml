@@ -98,6 +98,12 @@ kind: Job
 metadata: {{- include "navarch.hookMetadata" (list . "-validate" $before -1) | nindent 2 }}
 spec: {{- include "navarch.hookSpec" . | nindent 2 }}
           args: [config, validate, /etc/navarch/replica.yaml]
+          {{- with .Values.env }}
+          env:
+            {{- range $name, $value := . }}
+            - {name: {{ quote $name }}, value: {{ quote $value }}}
+            {{- end }}
+          {{- end }}
           volumeMounts: [{name: config, mountPath: /etc/navarch, readOnly: true}]
       automountServiceAccountToken: false
       volumes: [{name: config, configMap: {name: {{ .Release.Name }}-validate}}]

@@ -78,6 +78,9 @@ spec:
             - name: NAVARCH_AUTH_TOKEN
               valueFrom:
                 secretKeyRef: {name: {{ include "navarch.secret" (list . "tokens") | quote }}, key: NAVARCH_AUTH_TOKEN}
+            {{- range $name, $value := .Values.env }}
+            - {name: {{ quote $name }}, value: {{ quote $value }}}
+            {{- end }}
           envFrom:
             - secretRef: {name: {{ include "navarch.secret" (list . "tokens") | quote }}}
           ports:

@@ -30,7 +30,8 @@
     {{- fail "agent.existingSecret must differ from the replicas' Secrets, because every GPU node can read all of it" }}
   {{- end }}
 {{- end }}
-{{- if and .monitoring.podMonitor.enabled (eq (dig "server" "metrics" "" .config) "token") (not .monitoring.podMonitor.tokenSecret) }}
-  {{- fail "set monitoring.podMonitor.tokenSecret, because config.server.metrics is `token`" }}
+{{- $metrics := (.env).NAVARCH_METRICS | default (dig "server" "metrics" "token" .config) }}
+{{- if and .monitoring.podMonitor.enabled (eq $metrics "token") (not .monitoring.podMonitor.tokenSecret) }}
+  {{- fail "/metrics requires a token: set monitoring.podMonitor.tokenSecret=navarch-metrics, and create that Secret with the command that Helm then prints" }}
 {{- end }}
 {{- end }}
