@@ -15,7 +15,10 @@ from typing import Any
 
 def call(method: str, **fields: Any) -> Any:
     server = os.environ["NAVARCH_SERVER"].split(",")[0]
-    url = f"{server if '://' in server else 'http://' + server}/navarch.{method}"
+    if "://" not in server:
+        is_local = server.rpartition(":")[0] in ("localhost", "127.0.0.1", "[::1]")
+        server = f"{'http' if is_local else 'https'}://{server}"
+    url = f"{server}/navarch.{method}"
     token_file = os.environ.get("NAVARCH_TOKEN_FILE")
     token = Path(token_file).read_text().strip() if token_file else os.environ.get("NAVARCH_AUTH_TOKEN", "")
     request = urllib.request.Request(url, json.dumps(fields).encode(), {"content-type": "application/json", "authorization": f"Bearer {token}"})

@@ -5,7 +5,7 @@
 server:
   scheduler:
     type: slurm
-    slurm: {url: "http://slurm:6820", jwt_key_file: /etc/navarch/jwt.key}
+    slurm: {url: "https://slurm:6820", jwt_key_file: /etc/navarch/jwt.key}
   notifications:                        # alerts for operators
     url_env: SLACK_URL
     template: '{"text": "{{status}}: {{text_escaped}}"}'

@@ -18,6 +18,9 @@ server:
   address: ":50051"
   external_address: https://navarch.example:50051
   tls: {cert: tls/10.0.0.1.pem, key: tls/10.0.0.1-key.pem}
+  require_token: true                   # create the first token with `admin.token` of the data directory
+  secrets:                              # the only variables that may be sent, and where to
+    RACK_TOKEN: ["https://machines.example"]
 
 providers:
   rack:

@@ -26,6 +26,7 @@ data:
         key: /etc/navarch-tls/navarch-0.navarch-peers-key.pem
     server:
       external_address: https://navarch:50051
+      require_token: true
       tls: {cert: /etc/navarch-tls/navarch.pem, key: /etc/navarch-tls/navarch-key.pem}
   navarch-1.yaml: |
     cluster:
@@ -44,6 +45,7 @@ data:
         key: /etc/navarch-tls/navarch-1.navarch-peers-key.pem
     server:
       external_address: https://navarch:50051
+      require_token: true
       tls: {cert: /etc/navarch-tls/navarch.pem, key: /etc/navarch-tls/navarch-key.pem}
   navarch-2.yaml: |
     cluster:
@@ -62,4 +64,5 @@ data:
         key: /etc/navarch-tls/navarch-2.navarch-peers-key.pem
     server:
       external_address: https://navarch:50051
+      require_token: true
       tls: {cert: /etc/navarch-tls/navarch.pem, key: /etc/navarch-tls/navarch-key.pem}

@@ -19,6 +19,7 @@ spec:
   template:
     metadata:
       labels: {app.kubernetes.io/name: navarch}
+      # Prometheus needs the CA and a token; see "Set up Prometheus" in docs/monitoring.md.
       annotations:
         prometheus.io/scrape: "true"
         prometheus.io/scheme: https
@@ -73,7 +74,7 @@ spec:
                 fieldRef: {fieldPath: metadata.name}
             # For commands that are run in this container: `kubectl exec navarch-0 -- navarch status`.
             - {name: NAVARCH_SERVER, value: "https://navarch:50051"}
-          # NAVARCH_AUTH_TOKEN, NAVARCH_AGENT_TOKEN, and the tokens of clouds that `token_env` names.
+          # NAVARCH_AUTH_TOKEN, and the tokens of clouds that `token_env` names.
           envFrom:
             - secretRef: {name: navarch-tokens}
           ports:

@@ -101,6 +101,7 @@ def check_replicas(names, config, mounts, ports, navarch):
             "ca": f"{tls}/ca.pem", "cert": f"{tls}/{host}.pem", "key": f"{tls}/{host}-key.pem"
         }
         assert server["tls"] == {"cert": f"{tls}/navarch.pem", "key": f"{tls}/navarch-key.pem"}
+        assert server["require_token"] is True
         groups.append(cluster["initial_replicas"])
         with tempfile.NamedTemporaryFile("w", suffix=".yaml") as file:
             file.write(text)
