@@ -76,7 +76,7 @@ class Site:
         write_script(slurm.folder / "epilog", "[ ! -e /s/$SLURMD_NODENAME.dirty ]")
         tools = self.folder / "bin"
         self.replacements = {
-            "http://slurm:6820": slurm.begin()["http://slurm:6820"], "10.0.0.1": "127.0.0.1", "/usr/lib/navarch": str(tools),
+            "http://127.0.0.1:6820": slurm.begin()["https://slurm:6820"], "10.0.0.1": "127.0.0.1", "/usr/lib/navarch": str(tools),
             "/var/spool/slurmctld/jwt_hs256.key": str(slurm.folder / "jwt.key"), "/etc/navarch/jwt.key": f"{self.folder}/head/etc/jwt.key",
             "/etc/navarch": "etc", "/usr/bin/navarch": "navarch", "/var/lib/navarch-agent": "state",
         }

@@ -38,7 +38,7 @@ hostname "$2"
 echo "{scheduler_slurm.NETWORK}.1 $2" >etc/hosts
 touch usr/bin/navarch && mount --bind -o ro {os.path.abspath(PROGRAM)} usr/bin/navarch
 mount --bind "$3" s && mount --rbind /dev dev && mount -t proc proc proc
-for name in cloud-init systemctl kubeadm; do install {ROOT}/tests/peers/join_stand_ins.py usr/bin/$name; done
+for name in cloud-init systemctl aws kubeadm; do install {ROOT}/tests/peers/join_stand_ins.py usr/bin/$name; done
 for name in sed find setsid; do install {HOME}/bin/busybox usr/bin/$name; done
 install "$(command -v flock)" "$(command -v sh)" usr/bin
 exec chroot . sh -c 'echo ready; sleep 900'

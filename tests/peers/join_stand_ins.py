@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Stands in for `cloud-init`, `systemctl` and `kubeadm` in the containers of join.py. The name of its file selects the program."""
+"""Stands in for `cloud-init`, `systemctl`, `aws` and `kubeadm` in the containers of join.py. The name of its file selects the program."""
 
 from __future__ import annotations
 
@@ -12,6 +12,8 @@ import string
 import subprocess
 import sys
 from pathlib import Path
+
+JOIN_CONFIGURATION = "kind: JoinConfiguration\n"
 
 
 def environment_file(path: str) -> dict[str, str]:
@@ -66,11 +68,18 @@ def systemctl(verb: str, *arguments: str) -> None:
             os.kill(int(pid.read_text()), signal.SIGTERM)
 
 
+def aws(*arguments: str) -> None:
+    assert arguments[:2] == ("ssm", "get-parameter"), arguments
+    print(JOIN_CONFIGURATION, end="")
+
+
 def kubeadm(*arguments: str) -> None:
     """Leaves the options with which the test starts the kubelet. kubeadm's drop-in for `kubelet.service` reads the same variable."""
-    assert arguments == ("join", "--config", "/etc/kubernetes/join.yaml"), arguments
+    assert arguments[:2] == ("join", "--config"), arguments
+    (file,) = map(Path, arguments[2:])
+    assert file.read_text() == JOIN_CONFIGURATION and file.stat().st_mode & 0o077 == 0, file
     Path("/run/kubelet-options").write_text(environment_file("/etc/default/kubelet")["KUBELET_EXTRA_ARGS"])
 
 
 if __name__ == "__main__":
-    {"cloud-init": cloud_init, "systemctl": systemctl, "kubeadm": kubeadm}[Path(sys.argv[0]).name](*sys.argv[1:])
+    {"cloud-init": cloud_init, "systemctl": systemctl, "aws": aws, "kubeadm": kubeadm}[Path(sys.argv[0]).name](*sys.argv[1:])

@@ -65,8 +65,11 @@ class Slurm:
         run(SCRIPT, "start", str(self.folder), f"{NETWORK}.1", env={**os.environ, "SLURM_SH_CONF": self.settings})
         untried = set(block(self.page, "ini").splitlines()) - set((self.folder / "slurm.conf").read_text().splitlines())
         assert not untried, f"docs/{self.page} has lines that slurm.sh does not use: {untried}"
-        url = (self.folder / "url").read_text().strip()
-        return {"http://slurm:6820": url, "/etc/navarch/jwt.key": str(self.folder / "jwt.key")}
+        return {"https://slurm:6820": self.url(), "/etc/navarch/jwt.key": str(self.folder / "jwt.key")}
+
+    def url(self, host: str = "127.0.0.1") -> str:
+        """Returns the URL of slurmrestd, which listens on loopback and on the bridge."""
+        return (self.folder / "url").read_text().strip().replace(f"{NETWORK}.1", host)
 
     def end(self) -> None:
         run(SCRIPT, "stop", str(self.folder))

@@ -3,7 +3,8 @@
 #
 #   slurm.sh missing                          prints "SKIPPED: reason" if Slurm cannot run here
 #   slurm.sh start FOLDER ADDRESS             starts slurmctld and slurmrestd on an address of this host, and writes
-#                                             FOLDER/url (of slurmrestd) and FOLDER/jwt.key; logs are in FOLDER, too
+#                                             FOLDER/url (of slurmrestd) and FOLDER/jwt.key; logs are in FOLDER, too.
+#                                             slurmrestd also listens on 127.0.0.1, with the same port
 #   slurm.sh machine FOLDER NAME ID [NETNS]   runs a machine as node NAME until it is killed (SIGKILL), with 8
 #                                             GPUs that are empty files; one for each network namespace
 #   slurm.sh run FOLDER COMMAND...            runs sbatch, squeue, scontrol, scancel ... in FOLDER
@@ -122,9 +123,11 @@ start)
         accounting='sh /s/accounting.sh' plugins=slurmctld,slurmdbd
     fi
     port=$(free_port)
+    listen=127.0.0.1:$port
+    [ "$3" = 127.0.0.1 ] || listen="$listen $3:$port"
     (isolated control "$3" sh -c "munged --force --key-file=/s/munge.key --socket=/s/munge.sock \
         --pid-file=/s/munged.pid --log-file=/s/munged.log --seed-file=/s/munged.seed && $accounting && slurmctld &&
-        SLURM_JWT=daemon SLURMRESTD_SECURITY=disable_user_check exec slurmrestd -a rest_auth/jwt -s $plugins $3:$port") \
+        SLURM_JWT=daemon SLURMRESTD_SECURITY=disable_user_check exec slurmrestd -a rest_auth/jwt -s $plugins $listen") \
         </dev/null >"$folder/slurmrestd.log" 2>&1 &
     echo $! >"$folder/cluster.pid"
     tries=0
@@ -187,7 +190,7 @@ stop)
     done
     ;;
 *)
-    sed -n '2,17s/^# *//p' "$0" >&2
+    sed -n '2,18s/^# *//p' "$0" >&2
     exit 2
     ;;
 esac

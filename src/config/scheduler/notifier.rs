@@ -53,7 +53,7 @@ keys! {
     /// The connection to slurmrestd.
     pub(crate) static SLURM: SlurmSpec = "slurm".check(check_slurm) {
         /// The endpoint.
-        url: required_text("http://slurm:6820").valid(check_url) => url;
+        url: required_text("https://slurm:6820").valid(check_url) => url;
         /// The Slurm user. Default: `root`.
         user: text() => user;
         /// The key that Slurm signs tokens with, on every replica.
@@ -101,7 +101,7 @@ fn check(block: &Section<'_>, spec: &mut NotifierSpec) {
             block.missing("webhook", "{drain_url: \"http://HOST/drain\"}");
         }
         "slurm" if slurm.is_none() => {
-            let example = "{url: \"http://slurm:6820\", jwt_key_file: /etc/navarch/jwt.key}";
+            let example = "{url: \"https://slurm:6820\", jwt_key_file: /etc/navarch/jwt.key}";
             block.missing("slurm", example);
         }
         "kubernetes" if kubernetes.is_none() => spec.kubernetes = Some(KUBERNETES.defaults()),

@@ -87,7 +87,7 @@ impl Api {
         let url = Url::parse(&options.url).ok();
         let url = url.filter(|url| matches!(url.scheme(), "http" | "https")).ok_or_else(|| {
             let message = format!(
-                "{:?} is not a valid slurmrestd URL; use one like http://slurm:6820",
+                "{:?} is not a valid slurmrestd URL; use one like https://slurm:6820",
                 options.url
             );
             SchedulerError::Refused(message)

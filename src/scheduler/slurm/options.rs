@@ -8,7 +8,7 @@ use super::credential::SlurmCredential;
 
 /// Options for connecting to a Slurm cluster.
 pub struct SlurmOptions {
-    /// The URL of slurmrestd, such as `http://slurm:6820`.
+    /// The URL of slurmrestd, such as `https://slurm:6820`.
     pub url: String,
     /// The Slurm user for API calls, who must be allowed to update nodes.
     pub user: String,
