@@ -32,7 +32,7 @@ EXAMPLES = pathlib.Path(__file__).resolve().parents[2] / "deploy/checks"
 NAMESPACES = ["unshare", "--net", "--mount", "--pid", "--fork", "--kill-child", "--mount-proc"]
 SUBNET = "10.77.0"
 REPLICAS = {"r1": 1, "r2": 2, "r3": 3}
-SERVERS = ",".join(f"{SUBNET}.1:{7000 + number}" for number in REPLICAS.values())
+SERVERS = ",".join(f"https://{SUBNET}.1:{7000 + number}" for number in REPLICAS.values())
 NODES, SLOW = [f"n{number}" for number in range(1, 9)], "n6"
 # In bytes per second. The rates are so low that the links limit the measurements even on a busy machine.
 RATE, SLOW_RATE = 1_000_000, 400_000
@@ -74,7 +74,7 @@ def start_replica(programs: Programs, name: str) -> subprocess.Popen[bytes]:
     # The timeouts are long, so that a busy machine loses no node and causes no further election.
     file.write_text(
         f"server: {{address: '{SUBNET}.1:{7000 + REPLICAS[name]}', heartbeat_interval: 1s, heartbeat_timeout: 10m, "
-        "health_check_interval: 2s}\n"
+        f"health_check_interval: 2s, tls: {{cert: tls/{SUBNET}.1.pem, key: tls/{SUBNET}.1-key.pem}}}}\n"
         f"cluster: {{replica: {name}, data_dir: {name}, peer_address: '127.0.0.1:{7100 + REPLICAS[name]}', "
         f"initial_replicas: {json.dumps(peers)}, timings: {{heartbeat: 250ms, election_min: 2s, election_max: 3s}}}}\n{POOLS}"
     )
@@ -228,6 +228,8 @@ def check(programs: Programs, torch: str | None) -> None:
         program, options = [torch, str(EXAMPLES / "torch-all-reduce.py")], "--gloo --size 1000000 --repeat 4 --wait 300"
     else:
         program, options = [sys.executable, str(EXAMPLES / "tcp-exchange.py")], "--size 400000 --repeat 3"
+    run(f"{PROGRAM} tls init {programs.folder}/tls --hosts {SUBNET}.1")
+    os.environ.update(NAVARCH_CA_FILE=f"{programs.folder}/tls/ca.pem", NAVARCH_AUTH_TOKEN="a-token-of-operators", NAVARCH_AGENT_TOKEN="a-token-of-all-agents")
     replicas = {name: start_replica(programs, name) for name in REPLICAS}
     examples_that_cannot_run(program)
     nccl_wrapper(programs.folder / "stand-ins")

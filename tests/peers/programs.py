@@ -153,19 +153,27 @@ class Replica:
     """A single-replica group with the given providers and pools."""
 
     def __init__(self, programs: Programs, sections: str, port: int, host: str = "127.0.0.1", more: str = "") -> None:
+        """With another `host` than loopback, the replica has TLS and requires tokens."""
         self.programs, self.address = programs, f"{host}:{port}"
+        self.flags, peers = ["--server", self.address], ""
+        if host != "127.0.0.1":
+            tls = programs.folder / "tls"
+            subprocess.run([PROGRAM, "tls", "init", tls, "--hosts", f"{host},127.0.0.1"], capture_output=True, check=True)
+            more += f"{', ' if more else ''}require_token: true, tls: {{cert: tls/{host}.pem, key: tls/{host}-key.pem}}"
+            peers = "join_key: tls/join.key, tls: {ca: tls/ca.pem, cert: tls/127.0.0.1.pem, key: tls/127.0.0.1-key.pem}"
+            self.flags = ["--server", f"https://{self.address}", "--ca-file", f"{tls}/ca.pem", "--token-file", f"{programs.folder}/data/admin.token"]
         self.agents: dict[str, subprocess.Popen[bytes]] = {}
         file = programs.folder / "replica.yaml"
         file.write_text(
             f"server: {{address: '{self.address}', heartbeat_interval: 1s, autoscale_interval: 1s, {more}}}\n"
-            f"cluster: {{replica: r1, peer_address: '127.0.0.1:{free_port()}', data_dir: data}}\n"
+            f"cluster: {{replica: r1, peer_address: '127.0.0.1:{free_port()}', data_dir: data, {peers}}}\n"
             f"instance_manager: {{stale_check_interval: 1s}}\n{sections}"
         )
         environment = {"AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": SECRET, "LAMBDA_API_KEY": SECRET}
         self.process = programs.start("replica", [PROGRAM, "server", "--config", str(file), "--bootstrap"], **environment)
 
     def call(self, line: str) -> subprocess.CompletedProcess[str]:
-        return subprocess.run([PROGRAM, "--server", self.address, *line.split()], capture_output=True, text=True, check=False)
+        return subprocess.run([PROGRAM, *self.flags, *line.split()], capture_output=True, text=True, check=False)
 
     def query(self, line: str) -> Any:
         assert self.process.poll() is None, "the replica has exited"
