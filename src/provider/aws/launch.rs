@@ -5,7 +5,7 @@ use navarch_config::ProviderType;
 
 use super::{
     ec2::Parameters,
-    template::{self, Card, Profile, Template},
+    template::{self, Card, MetadataOptions, Profile, Template},
 };
 use crate::{
     OrderTerms, ProviderError, architecture::Architecture, cloud::CloudOptions,
@@ -82,6 +82,14 @@ impl LaunchOptions {
         if is_open(template.iam_instance_profile == Profile::default()) {
             let profile = if self.instance_profile.starts_with("arn:") { "Arn" } else { "Name" };
             parameters.put(&format!("IamInstanceProfile.{profile}"), &self.instance_profile);
+        }
+        // The metadata service returns the user data, which has the join credential. These options
+        // keep it from containers with their own network, and from a forged GET request. Source:
+        // "Configure the instance metadata options", EC2 user guide.
+        if is_open(template.metadata_options == MetadataOptions::default()) {
+            parameters.put("MetadataOptions.HttpEndpoint", "enabled");
+            parameters.put("MetadataOptions.HttpTokens", "required");
+            parameters.put("MetadataOptions.HttpPutResponseHopLimit", "1");
         }
         if template.placement.group_name.is_empty() && template.placement.group_id.is_empty() {
             parameters.put("Placement.GroupName", terms.option("placement_group"));

@@ -129,6 +129,19 @@ fn ec2_launch_request_omits_settings_that_the_launch_template_provides() {
 }
 
 #[test]
+fn ec2_launch_requires_imdsv2_with_one_hop_unless_the_template_has_metadata_options() {
+    for keys in [&[][..], &[("launch_template", "t")]] {
+        let sent = with_template("", keys);
+        assert_eq!(sent["MetadataOptions.HttpTokens"], "required");
+        assert_eq!(sent["MetadataOptions.HttpPutResponseHopLimit"], "1");
+    }
+    let xml =
+        "<metadataOptions><httpPutResponseHopLimit>2</httpPutResponseHopLimit></metadataOptions>";
+    let sent = with_template(xml, &[("launch_template", "t")]);
+    assert!(!sent.keys().any(|key| key.starts_with("MetadataOptions")), "{sent:?}");
+}
+
+#[test]
 fn launch_template_interfaces_without_a_subnet_get_the_subnet_configured_for_the_zone() {
     let xml = "<networkInterfaceSet><item><deviceIndex>0</deviceIndex>\
                <ipv6AddressCount>1</ipv6AddressCount><primaryIpv6>true</primaryIpv6></item><item>\

@@ -169,7 +169,7 @@ impl AwsProvider {
 }
 
 const UNREAD_TEMPLATE: &str = "the launch template cannot be read, so launch requests omit the \
-    provider's image, key, network and disk settings; grant the IAM permission \
-    ec2:DescribeLaunchTemplateVersions";
+    provider's image, key, network and disk settings, and do not require IMDSv2; grant the IAM \
+    permission ec2:DescribeLaunchTemplateVersions";
 const OWN_USER_DATA: &str = "the pool's user data overrides the launch template's user data; move \
     the template's commands to `user_data_file`, or set `user_data: none`";

@@ -22,6 +22,7 @@ pub(super) struct Template {
     pub(super) user_data: String,
     pub(super) iam_instance_profile: Profile,
     pub(super) placement: Placement,
+    pub(super) metadata_options: MetadataOptions,
     pub(super) network_interface_set: Items<Card>,
     pub(super) block_device_mapping_set: Items<Device>,
     security_group_id_set: Items<String>,
@@ -33,6 +34,16 @@ pub(super) struct Template {
 pub(super) struct Profile {
     arn: String,
     name: String,
+}
+
+#[derive(Clone, Default, PartialEq, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub(super) struct MetadataOptions {
+    http_endpoint: String,
+    http_tokens: String,
+    http_put_response_hop_limit: String,
+    http_protocol_ipv6: String,
+    instance_metadata_tags: String,
 }
 
 #[derive(Clone, Default, Deserialize)]
