@@ -15,9 +15,9 @@
 //! port range.
 //!
 //! Files in DIR: `tls/` has the certificates. `r1/` is a replica's data directory, with its process
-//! ID in `pid`; `r1.yaml` and `r1.log` are its configuration and log. `fake-cloud.jsonl` and
-//! `fake-cloud.log` are the fake cloud's ledger and log. `dev.json` records the group's layout for
-//! later runs in the same directory.
+//! ID in `pid`; `r1.yaml` and `r1.log` are its configuration and log, and `r1-backups/` has its
+//! backups. `fake-cloud.jsonl` and `fake-cloud.log` are the fake cloud's ledger and log. `dev.json`
+//! records the group's layout for later runs in the same directory.
 
 mod child;
 mod group;
@@ -30,7 +30,7 @@ mod temporary_group;
 mod view;
 
 use std::{
-    fs,
+    io::Write as _,
     path::{Path, PathBuf, absolute},
     time::Duration,
 };
@@ -38,6 +38,7 @@ use std::{
 use clap::Args;
 use navarch_config::{Yaml, dev_file};
 use navarch_host::Instant;
+use tempfile::NamedTempFile;
 use tokio_util::sync::CancellationToken;
 
 pub(super) use self::temporary_group::TemporaryGroup;
@@ -152,7 +153,12 @@ fn write_configurations(plan: &Plan, base: &Yaml, folder: &Path) -> Result<(), F
         let text = format!(
             "# Generated file: overwritten each time the local replica group starts.\n{text}"
         );
-        fs::write(&path, text).map_err(|error| {
+        // The file may have webhook URLs and user data. A temporary file has mode 0600.
+        let written = NamedTempFile::new_in(path.with_file_name("")).and_then(|mut file| {
+            file.write_all(text.as_bytes())?;
+            Ok(file.persist(&path)?)
+        });
+        written.map_err(|error| {
             Failure::refused(format!("cannot write {}: {error}", path.display()))
         })?;
     }

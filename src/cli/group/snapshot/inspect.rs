@@ -1,15 +1,14 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use navarch_store::read_saved;
 
-use super::{file::unusable, summary::Summary};
+use super::{file::read, summary::Summary};
 use crate::{blocking::blocking, failure::Failure, invocation::Invocation, output::Format};
 
 /// `navarch snapshot inspect FILE`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct InspectArguments {
-    /// Path to the snapshot file
+    /// Path to the snapshot file, or `-` for standard input
     file: PathBuf,
 }
 
@@ -17,8 +16,8 @@ impl InspectArguments {
     pub(super) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
         let file = self.file.clone();
         let summary = blocking(move || {
-            let (saved, fleet) = read_saved(&file).map_err(|error| unusable(&error))?;
-            Ok(Summary::of(saved.info(), &fleet))
+            let input = read(&file)?;
+            Ok(Summary::of(input.saved.info(), &input.fleet))
         });
         let summary = summary.await?;
         let now_ms = invocation.clock.wall_ms();

@@ -8,8 +8,10 @@
 //! | `restore` | creates a single-replica group from a snapshot |
 //! | `end_adoption` | ends the restored fleet's adopt mode |
 //! | `summary` | summarizes a snapshot's contents |
-//! | `file` | exit codes for unusable files |
+//! | `file` | reads a snapshot from a file, a pipe or standard input |
+//! | `destination` | where `save` writes |
 
+mod destination;
 mod end_adoption;
 mod file;
 mod from_directory;

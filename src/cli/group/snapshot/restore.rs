@@ -6,10 +6,13 @@ use navarch_cluster::{
 };
 use navarch_fleet::FleetState;
 use navarch_server::{Options, cluster_config};
-use navarch_store::{RestoredFleet, read_saved};
+use navarch_store::RestoredFleet;
 use serde_json::json;
 
-use super::{file::unusable, summary::Summary};
+use super::{
+    file::{Input, read, unusable},
+    summary::Summary,
+};
 use crate::{
     blocking::blocking, config::apply, confirm::confirm, failure::Failure, invocation::Invocation,
     output::message,
@@ -21,7 +24,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 /// `navarch snapshot restore FILE --config FILE`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct RestoreArguments {
-    /// Path to the snapshot file
+    /// Path to the snapshot file, or `-` for standard input
     file: PathBuf,
     /// Configuration file of the new group's first replica
     #[arg(short, long, value_name = "FILE")]
@@ -47,8 +50,7 @@ impl RestoreArguments {
         let data_dir = self.data_dir.clone();
         let config = cluster_config(&Options { data_dir, ..Options::new(loaded) });
         let file = self.file.clone();
-        let read = blocking(move || read_saved(&file).map_err(|error| unusable(&error)));
-        let (saved, fleet) = read.await?;
+        let Input { saved, fleet, copy: _copy } = blocking(move || read(&file)).await?;
         let info = saved.info();
         let summary = Summary::of(info.clone(), &fleet);
         message(&format!("{}: {}", self.file.display(), summary.line()));

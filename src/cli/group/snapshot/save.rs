@@ -1,27 +1,38 @@
 use std::{
-    io,
+    fs::File,
+    io::{self, Write as _},
     path::{Path, PathBuf},
 };
 
 use clap::Args;
 use navarch_client::CallOptions;
+use navarch_cluster::OfflineExport;
 use navarch_proto::api;
-use navarch_store::{
-    backup::{FileError, PartialFile},
-    read_saved,
-};
+use navarch_store::backup::{FileError, PartialFile};
 
-use super::{file::unusable, from_directory, summary::Summary};
+use super::{
+    destination::{Destination, cannot_write, exists},
+    file::{MemoryFile, read_as},
+    from_directory,
+    summary::Summary,
+};
 use crate::{blocking::blocking, failure::Failure, invocation::Invocation, output::message};
 
 const WHAT: &str = "save a snapshot";
-/// File mode of a saved snapshot. The user's umask determines the effective permissions.
-const MODE: u32 = 0o666;
+/// A snapshot has the fleet's whole configuration, with its user data and webhook URLs.
+const MODE: u32 = 0o600;
+
+/// What a snapshot contains.
+struct Saved {
+    summary: Summary,
+    /// How the snapshot relates to the log, if it is from a data directory.
+    export: Option<OfflineExport>,
+}
 
 /// `navarch snapshot save FILE`
 #[derive(Clone, Debug, Args)]
 pub(crate) struct SaveArguments {
-    /// Path of the file to write
+    /// The file, pipe or device to write, or `-` for standard output
     file: PathBuf,
     /// Overwrite the file if it exists
     #[arg(long)]
@@ -40,28 +51,15 @@ pub(crate) struct SaveArguments {
 
 impl SaveArguments {
     pub(super) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
-        self.check_absent()?;
-        let mut temporary = PartialFile::create(self.temporary(), MODE).map_err(refused)?;
-        let export = match &self.data_dir {
-            Some(directory) => {
-                Some(from_directory::write(directory, self.until_index, temporary.path()).await?)
+        let (path, force) = (self.file.clone(), self.force);
+        let destination = blocking(move || Destination::open(&path, force)).await?;
+        let is_stdout = matches!(destination, Destination::Stdout(_));
+        let Saved { summary, export } = match destination {
+            Destination::File(target) => self.save_file(&target, invocation).await?,
+            Destination::Stream(stream) | Destination::Stdout(stream) => {
+                self.save_stream(stream, invocation).await?
             }
-            None => self.receive(&mut temporary, invocation).await.map(|()| None)?,
         };
-        temporary.sync().map_err(refused)?;
-        // The whole file is read back and verified before it gets its final name.
-        let path = temporary.path().to_owned();
-        let summary = blocking(move || {
-            let (saved, fleet) = read_saved(&path).map_err(|error| unusable(&error))?;
-            Ok(Summary::of(saved.info(), &fleet))
-        });
-        let summary = summary.await?;
-        let target = &self.file;
-        let named = if self.force { temporary.rename(target) } else { temporary.link(target) };
-        named.map_err(|error| match error.source.kind() {
-            io::ErrorKind::AlreadyExists => exists(target),
-            _ => refused(error),
-        })?;
         let file = self.file.display().to_string();
         let mut value = summary.value()?;
         value["file"] = file.clone().into();
@@ -71,6 +69,10 @@ impl SaveArguments {
             from_directory::notes(export).iter().for_each(|note| message(note));
         }
         let text = format!("saved {file}: {}", summary.line());
+        if is_stdout {
+            message(&text);
+            return Ok(());
+        }
         invocation.printer.result(&text, &file, &value)
     }
 
@@ -78,22 +80,64 @@ impl SaveArguments {
         self.data_dir.is_some()
     }
 
-    fn check_absent(&self) -> Result<(), Failure> {
-        if self.force || !self.file.exists() { Ok(()) } else { Err(exists(&self.file)) }
+    /// Gives the file its name only after it has been verified.
+    async fn save_file(&self, target: &Path, invocation: &Invocation) -> Result<Saved, Failure> {
+        let path = target.with_added_extension(format!("{}.tmp", std::process::id()));
+        let temporary = PartialFile::create(path, MODE).map_err(refused)?;
+        let saved = self.write(temporary.path(), invocation).await?;
+        temporary.sync().map_err(refused)?;
+        let named = if self.force { temporary.rename(target) } else { temporary.link(target) };
+        named.map_err(|error| match error.source.kind() {
+            io::ErrorKind::AlreadyExists => exists(target),
+            _ => refused(error),
+        })?;
+        Ok(saved)
     }
 
-    /// Returns a temporary path in the same directory as the target file.
-    fn temporary(&self) -> PathBuf {
-        let mut name = self.file.file_name().unwrap_or_default().to_owned();
-        name.push(format!(".{}.tmp", std::process::id()));
-        self.file.with_file_name(name)
-    }
-
-    async fn receive(
+    /// Writes nothing to `stream` until the whole snapshot has been verified.
+    async fn save_stream(
         &self,
-        temporary: &mut PartialFile,
+        mut stream: File,
         invocation: &Invocation,
-    ) -> Result<(), Failure> {
+    ) -> Result<Saved, Failure> {
+        let no_room = |error| {
+            Failure::refused(format!("cannot make a temporary copy of the snapshot: {error}"))
+                .help("with --data-dir, set TMPDIR to a directory with room for a copy of the log")
+        };
+        // An export copies the log to a directory next to its output.
+        let folder = self.is_offline().then(tempfile::tempdir).transpose().map_err(no_room)?;
+        let memory = MemoryFile::new().map_err(no_room)?;
+        let path =
+            folder.as_ref().map_or_else(|| memory.path(), |folder| folder.path().join("snapshot"));
+        let saved = self.write(&path, invocation).await?;
+        let name = self.file.clone();
+        blocking(move || {
+            let copied = File::open(path).and_then(|mut file| io::copy(&mut file, &mut stream));
+            copied.map_err(|error| cannot_write(&name, &error))
+        })
+        .await?;
+        Ok(saved)
+    }
+
+    /// Writes the snapshot to the file at `path`, and verifies it.
+    async fn write(&self, path: &Path, invocation: &Invocation) -> Result<Saved, Failure> {
+        let export = match &self.data_dir {
+            Some(directory) => {
+                Some(from_directory::write(directory, self.until_index, path).await?)
+            }
+            None => self.receive(path, invocation).await.map(|()| None)?,
+        };
+        let (path, name) = (path.to_owned(), self.file.clone());
+        let summary = blocking(move || {
+            let (saved, fleet) = read_as(&path, &name)?;
+            Ok(Summary::of(saved.info(), &fleet))
+        });
+        Ok(Saved { summary: summary.await?, export })
+    }
+
+    async fn receive(&self, path: &Path, invocation: &Invocation) -> Result<(), Failure> {
+        let failed = |error| cannot_write(&self.file, &error);
+        let mut file = File::options().write(true).open(path).map_err(failed)?;
         let options = CallOptions { stale: self.stale, ..invocation.call_options() };
         let client = invocation.client()?;
         let opened = client.save_snapshot(api::SaveSnapshotRequest {}, &options).await;
@@ -105,17 +149,12 @@ impl SaveArguments {
                 Failure::refused(format!("cannot {WHAT}: no data received for {timeout:?}"))
             };
             match chunk.map_err(silent)? {
-                Ok(Some(chunk)) => temporary.write(&chunk.data).map_err(refused)?,
+                Ok(Some(chunk)) => file.write_all(&chunk.data).map_err(failed)?,
                 Ok(None) => return Ok(()),
                 Err(status) => return Err(Failure::from_status(WHAT, &status)),
             }
         }
     }
-}
-
-fn exists(path: &Path) -> Failure {
-    let message = format!("{} already exists; nothing was saved", path.display());
-    Failure::refused(message).help("choose another name, or overwrite the file with --force")
 }
 
 fn refused(error: FileError) -> Failure {
