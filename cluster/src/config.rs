@@ -47,6 +47,10 @@ pub struct ReplicaConfig {
 }
 
 impl ReplicaConfig {
+    /// The folder of a data directory that has the backups, if there is no place for them outside
+    /// it. A data directory with nothing else is empty.
+    pub const BACKUPS_FOLDER: &str = "backups";
+
     /// Returns the configuration of a replica that waits to be added to a group, with sled storage,
     /// default timings and limits, and no TLS.
     pub fn new(

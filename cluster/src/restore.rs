@@ -96,7 +96,7 @@ fn check_empty(directory: &Path) -> Result<(), RestoreError> {
     };
     for entry in entries {
         let found = entry.map_err(failed)?.file_name().to_string_lossy().into_owned();
-        if found != LOST_AND_FOUND {
+        if found != LOST_AND_FOUND && found != ReplicaConfig::BACKUPS_FOLDER {
             return Err(RestoreError::NotEmpty { directory: directory.to_owned(), found });
         }
     }

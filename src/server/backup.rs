@@ -1,6 +1,12 @@
-use std::{path::absolute, sync::Arc};
+use std::{
+    fs::{self, DirBuilder},
+    os::unix::fs::{DirBuilderExt as _, MetadataExt as _},
+    path::{Path, absolute},
+    sync::Arc,
+    time::Duration,
+};
 
-use navarch_cluster::Replica;
+use navarch_cluster::{Replica, ReplicaConfig, StartError};
 use navarch_config::BackupConfig;
 use navarch_controllers::{EarlierBackup, FindEarlierBackup};
 use navarch_store::{
@@ -11,7 +17,45 @@ use navarch_store::{
 
 use super::{Host, Options};
 
-/// Adds the backup controller to `controllers` if backups are scheduled. Warns at startup if
+/// The variable that overrides `server.backup.every`.
+const EVERY_VARIABLE: &str = "NAVARCH_BACKUP_EVERY";
+
+/// Returns this replica's backup settings, also if backups are off. The data directory must exist.
+fn settings(options: &Options) -> BackupConfig {
+    let data_dir = options.data_dir.as_ref().unwrap_or(&options.config.replica.data_dir);
+    let data_dir = &absolute(data_dir).unwrap_or_else(|_| data_dir.clone());
+    let configured = options.plugins.extra.backup.as_ref();
+    let mut config = configured.cloned().unwrap_or_else(|| BackupConfig::beside(data_dir));
+    // An invalid value has kept the replica from starting.
+    config.every = interval_override().ok().flatten().unwrap_or(config.every);
+    if config.make_directory && !config.directory.is_dir() {
+        let may_be_outside = configured.is_some() || has_room_beside(data_dir);
+        let create = || DirBuilder::new().mode(0o700).create(&config.directory).is_ok();
+        if !(may_be_outside && (config.every.is_zero() || create())) {
+            config.directory = data_dir.join(ReplicaConfig::BACKUPS_FOLDER);
+        }
+    }
+    with_absolute_paths(config)
+}
+
+/// Returns the interval that the environment sets.
+pub(super) fn interval_override() -> Result<Option<Duration>, StartError> {
+    let text = std::env::var(EVERY_VARIABLE).ok().filter(|text| !text.is_empty());
+    let every = text.map(|text| BackupConfig::parse_interval(&text)).transpose();
+    every.map_err(|error| StartError::Config(format!("{EVERY_VARIABLE}: {error}")))
+}
+
+/// Returns whether a directory next to `data_dir` would last as long, and be as private. Next to a
+/// mount point, such as a container's only volume, it would not last. In a directory like `/tmp`,
+/// any user could take its name.
+fn has_room_beside(data_dir: &Path) -> bool {
+    let (Ok(own), Ok(parent)) = (fs::metadata(data_dir), fs::metadata(data_dir.join(".."))) else {
+        return false;
+    };
+    own.dev() == parent.dev() && parent.mode() & 0o002 == 0
+}
+
+/// Adds the backup controller to `controllers` unless backups are off. Warns at startup if
 /// backups would fail on this replica, which might otherwise go unnoticed until it becomes the
 /// leader.
 pub(super) fn add(
@@ -22,11 +66,14 @@ pub(super) fn add(
     store: &FleetStore,
     outcomes: Arc<Outcomes>,
 ) -> ControllerSet {
-    let Some(config) = options.plugins.extra.backup.clone().map(with_absolute_paths) else {
+    let config = settings(options);
+    if config.every.is_zero() {
         return controllers;
-    };
+    }
     let name = options.config.replica.name.clone();
-    prepare(&config, replica, &name, host, &outcomes);
+    // Backups that the operator has not configured do not pause a group that is started anew.
+    let reports_to = options.plugins.extra.backup.as_ref().map(|_| replica.clone());
+    prepare(&config, reports_to, &name, host, &outcomes);
     let (replica, store, spawner) = (replica.clone(), store.clone(), Arc::clone(&host.spawner));
     Arc::new(move || {
         // Controllers are built only after this replica becomes the leader, so the group id is
@@ -83,16 +130,24 @@ pub(super) fn earlier_backup(replica: Replica, cluster_id: &str) -> FindEarlierB
     })
 }
 
-fn prepare(config: &BackupConfig, replica: &Replica, name: &str, host: &Host, outcomes: &Outcomes) {
-    let (directory, replica, name) =
-        (BackupDirectory::new(config), replica.clone(), name.to_owned());
+/// Checks the directory, and reports the backups in it to the group of `reports_to`.
+fn prepare(
+    config: &BackupConfig,
+    reports_to: Option<Replica>,
+    name: &str,
+    host: &Host,
+    outcomes: &Outcomes,
+) {
+    let (directory, name) = (BackupDirectory::new(config), name.to_owned());
     let program = config.command.first().cloned();
     // Holding the backup semaphore's permit makes the first backup wait until the backup directory
     // is prepared.
     let permit = Arc::clone(&outcomes.turns).try_acquire_owned();
     let prepare = move || {
         let _permit = permit;
-        replica.set_backups(directory.newest_of_each_cluster());
+        if let Some(replica) = reports_to {
+            replica.set_backups(directory.newest_of_each_cluster());
+        }
         if let Err(error) = directory.prepare(&name) {
             tracing::warn!(%error, "cannot prepare the backup directory, so this replica cannot save backups");
         }

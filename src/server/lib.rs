@@ -142,6 +142,7 @@ impl Server {
         }
         let autoscalers = options.plugins.autoscalers()?;
         options.plugins.metrics()?;
+        backup::interval_override()?;
         if let Err(error) = navarch_host::raise_open_files() {
             tracing::warn!(%error, "failed to raise the limit of open files");
         }

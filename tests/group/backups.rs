@@ -1,4 +1,4 @@
-use std::{fs, path::PathBuf};
+use std::{fs, os::unix::fs::PermissionsExt as _, path::PathBuf};
 
 use navarch::client::{
     CallOptions, Client,
@@ -10,6 +10,7 @@ use navarch_chaos::{
     until,
 };
 use navarch_proto::api;
+use tokio::process::Command;
 
 use crate::group::{
     LIMIT, Turn, group,
@@ -145,4 +146,110 @@ async fn empty_group_pauses_if_any_replica_has_a_backup_of_an_earlier_cluster() 
     for part in [&newest.unwrap(), "navarch snapshot restore", "navarch resume"] {
         assert!(reason.contains(part), "{reason}");
     }
+}
+
+/// Starts a group of one replica with a node, and without a `backup` block.
+async fn plain_group(host: &Host, prepare: impl FnOnce(&mut Group)) -> Group {
+    let mut group =
+        Group::prepare(host, GroupOptions { replicas: 1, cloud: None, ..group() }).unwrap();
+    prepare(&mut group);
+    group.start_replica(0).unwrap();
+    group.wait_ready(0, LIMIT).await.unwrap();
+    register(&group).await;
+    group
+}
+
+async fn register(group: &Group) {
+    let node = api::RegisterNodeRequest { node_id: "n".to_owned(), ..Default::default() };
+    group.client_of(0).call::<RegisterNode>(node, &CallOptions::within(LIMIT)).await.unwrap();
+}
+
+/// Waits for a scheduled backup, and returns its path.
+async fn first_backup(host: &Host, group: &Group) -> PathBuf {
+    let client = group.client_of(0);
+    let path = until(host, "a backup", LIMIT, || async {
+        let status = backup(&client).await?;
+        if status.path.is_empty() { Err(status.last_error) } else { Ok(status.path) }
+    });
+    path.await.unwrap().into()
+}
+
+#[tokio::test]
+async fn group_without_a_backup_block_takes_backups_that_do_not_pause_a_new_group() {
+    let turn = Turn::take().await;
+    let host = &turn.host;
+    let mut group = plain_group(host, |_| {}).await;
+    let path = first_backup(host, &group).await;
+    assert_eq!(path.parent().unwrap(), directory(&group, 0));
+    assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
+
+    group.kill(0).await.unwrap();
+    group.wipe(0).unwrap();
+    group.start_replica(0).unwrap();
+    group.wait_ready(0, LIMIT).await.unwrap();
+    register(&group).await;
+    assert_ne!(first_backup(host, &group).await, path);
+    host.clock.sleep(std::time::Duration::from_secs(3)).await;
+    let (request, options) = (api::GetFleetStatusRequest::default(), CallOptions::within(LIMIT));
+    let status = group.client_of(0).call::<GetFleetStatus>(request, &options).await.unwrap();
+    assert_eq!(status.message.pause, None);
+}
+
+#[tokio::test]
+async fn backups_are_inside_the_data_directory_if_there_is_no_place_beside_it() {
+    let turn = Turn::take().await;
+    // Root ignores permissions, so a file takes the directory's name instead.
+    let name_is_taken = |group: &mut Group| fs::write(directory(group, 0), "").unwrap();
+    let parent_is_shared = |group: &mut Group| {
+        fs::set_permissions(group.directory(), fs::Permissions::from_mode(0o1777)).unwrap();
+    };
+    for prepare in [name_is_taken as fn(&mut Group), parent_is_shared] {
+        let group = plain_group(&turn.host, prepare).await;
+        let path = first_backup(&turn.host, &group).await;
+        assert_eq!(path.parent().unwrap(), group.data_dir(0).join("backups"));
+    }
+}
+
+#[tokio::test]
+async fn variable_turns_backups_off() {
+    let turn = Turn::take().await;
+    let off = [("NAVARCH_BACKUP_EVERY".to_owned(), "0s".to_owned())];
+    let group = plain_group(&turn.host, |group| group.set_environment(0, &off)).await;
+    turn.host.clock.sleep(std::time::Duration::from_secs(3)).await;
+    assert_eq!(backup(&group.client_of(0)).await.unwrap_err(), "no backup");
+}
+
+#[tokio::test]
+async fn snapshot_goes_through_pipes_and_links_and_is_private() {
+    let turn = Turn::take().await;
+    let group = plain_group(&turn.host, |_| {}).await;
+    let script = r#"
+        set -euo pipefail
+        umask 022
+        fails() { if "$@"; then exit 1; fi; }
+        "$0" snapshot save - -o json | "$0" snapshot inspect -
+        "$0" snapshot save /dev/stdout >redirected
+        "$0" snapshot inspect <(cat redirected)
+        head -c -1 redirected | fails "$0" snapshot inspect -
+        fails "$0" snapshot save - >/dev/full
+        test ! -e ./-
+
+        mkfifo pipe
+        timeout 60 cat pipe >received &
+        "$0" snapshot save pipe --force
+        wait $!
+        test -p pipe
+        "$0" snapshot inspect received
+
+        ln -s target link
+        "$0" snapshot save link
+        fails "$0" snapshot save link
+        "$0" snapshot save link --force
+        test -L link
+        test "$(stat -c %a target)" = 600
+    "#;
+    let mut shell = Command::new("bash");
+    shell.args(["-xc", script, env!("CARGO_BIN_EXE_navarch")]).current_dir(group.directory());
+    let output = shell.env("NAVARCH_SERVER", group.address(0)).output().await.unwrap();
+    assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
 }

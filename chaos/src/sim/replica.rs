@@ -33,8 +33,11 @@ pub(super) const SYNC_TIME: Duration = Duration::from_millis(2);
 
 /// Server settings for a fleet of about 20 nodes, with timeouts short enough to expire during a
 /// run. Node records are retained for longer, because nodes registered by the test clients send no
-/// heartbeats and would otherwise be removed before the final check.
+/// heartbeats and would otherwise be removed before the final check. The simulated network has no
+/// TLS, and backups would use the real disk and threads.
 const FLEET: &str = "
+  require_token: false
+  backup: {every: 0s}
   heartbeat_interval: 2s
   heartbeat_timeout: 10s
   health_check_interval: 10s

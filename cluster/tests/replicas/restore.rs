@@ -59,6 +59,8 @@ async fn exported_snapshot_restores_into_an_independent_raft_group() {
     let refused = restore_to(&setups[0], &saved).unwrap_err();
     assert!(matches!(refused, RestoreError::NotEmpty { .. }), "{refused}");
     wipe(setups[0].dir.path());
+    fs::create_dir_all(setups[0].dir.path().join(navarch_cluster::ReplicaConfig::BACKUPS_FOLDER))
+        .unwrap();
     let new_group = restore_to(&setups[0], &saved).unwrap();
     let restored = setups[0].start().await;
     assert_eq!(restored.read().await, ["one", "two"]);

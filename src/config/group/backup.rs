@@ -6,11 +6,13 @@ use std::{
 use crate::{
     key::{
         block::keys,
-        types::{duration, require, text, texts, whole},
+        types::{duration_or_zero, require, text, texts, whole},
     },
-    syntax::section::Section,
+    syntax::{duration::parse_duration, section::Section},
 };
 
+/// Default interval between backups.
+const EVERY_MS: u64 = 3_600_000;
 /// Default number of backups to retain, which is two days of hourly backups.
 const KEEP: u32 = 48;
 /// Upper bound for `server.backup.keep`.
@@ -23,14 +25,15 @@ const MIN_INTERVAL: Duration = Duration::from_secs(1);
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct BackupConfig {
-    /// Interval between backups, aligned to the Unix epoch.
+    /// Interval between backups, aligned to the Unix epoch. Zero turns backups off.
     pub every: Duration,
     /// Number of backups to retain in the directory.
     pub keep: usize,
     /// Directory that backups are written to.
     pub directory: PathBuf,
-    /// Whether to create the directory if it is missing. A configured directory is not created,
-    /// because it may be on a disk that is not mounted.
+    /// Whether to create the directory if it is missing. If that fails at the replica's start,
+    /// `backups` in the data directory is used. A configured directory is not created, because it
+    /// may be on a disk that is not mounted.
     pub make_directory: bool,
     /// A program and its arguments, run with the path of each finished backup appended. If empty,
     /// nothing is run.
@@ -43,6 +46,20 @@ impl BackupConfig {
     pub fn new(every: Duration, directory: PathBuf) -> Self {
         let every = every.max(MIN_INTERVAL);
         Self { every, keep: KEEP as usize, directory, make_directory: false, command: Vec::new() }
+    }
+
+    /// Returns the settings of a replica without a `server.backup` block.
+    #[doc(hidden)]
+    pub fn beside(data_dir: &Path) -> Self {
+        let hourly = Self::new(Duration::from_millis(EVERY_MS), default_directory(data_dir));
+        Self { make_directory: true, ..hourly }
+    }
+
+    /// Parses a value for `every`, or returns what is wrong with it.
+    #[doc(hidden)]
+    pub fn parse_interval(text: &str) -> Result<Duration, String> {
+        let every = parse_duration(text).map_err(|error| error.to_string())?;
+        check_interval(every).map(|()| every)
     }
 }
 
@@ -58,12 +75,15 @@ pub(crate) struct Backup {
 keys! {
     /// The leader uses its own settings, so configure all replicas identically.
     pub(crate) static BACKUP: Backup = "backup" {
-        /// The interval, at least `1s`. `1h` is on the hour, UTC.
-        every: duration().required("1h").valid(check_interval) => every_ms;
+        /// The interval, at least `1s`. `1h` is on the hour, UTC, and `0s` turns backups off.
+        /// `NAVARCH_BACKUP_EVERY` overrides it.
+        every: duration_or_zero()
+            .default(EVERY_MS)
+            .valid(|ms: &u64| check_interval(Duration::from_millis(*ms))) => every_ms;
         /// The number of backups to keep. Only older backups of this cluster are deleted.
         keep: whole(1..=MAX_KEEP).default(KEEP) => keep;
-        /// Where backups are written. Default: `cluster.data_dir` with the suffix `-backups`, which
-        /// is created.
+        /// Where backups are written. Default: `cluster.data_dir` with the suffix `-backups`, or
+        /// `backups` inside it if that cannot be created.
         directory: text().optional() => directory;
         /// A program and its arguments. It runs after each backup, with the file's path appended.
         command: texts().valid(check_command) => command;
@@ -80,8 +100,8 @@ pub(crate) fn resolve(
     let block = BACKUP.open(server, "backup")?;
     let named = backup.directory.map(|text| folder.join(text));
     if named.as_ref().is_some_and(|named| named.starts_with(data_dir)) {
-        let message = "is inside `cluster.data_dir`, which is deleted when a replica is reset and must be \
-             empty for a restore; choose a directory outside it";
+        let message = "is inside `cluster.data_dir`, which is deleted when a replica is reset; \
+             choose a directory outside it";
         block.warning("directory", message);
     }
     // A program name without a slash is looked up in `PATH`.
@@ -106,8 +126,11 @@ fn default_directory(data_dir: &Path) -> PathBuf {
     path.into()
 }
 
-fn check_interval(ms: &u64) -> Result<(), String> {
-    require(Duration::from_millis(*ms) >= MIN_INTERVAL, "must be at least `1s`; `1h` is typical")
+fn check_interval(every: Duration) -> Result<(), String> {
+    require(
+        every.is_zero() || every >= MIN_INTERVAL,
+        "must be at least `1s`, or `0s` for no backups",
+    )
 }
 
 fn check_command(command: &[String]) -> Result<(), String> {
@@ -144,6 +167,9 @@ mod tests {
             (3_600, 48, true)
         );
         assert!(defaults.command.is_empty());
+        assert_eq!(defaults, BackupConfig::beside(Path::new("/var/lib/navarch")));
+        assert_eq!(backup("backup: {keep: 48}").unwrap(), defaults);
+        assert!(backup("backup: {every: 0s}").unwrap().every.is_zero());
         let keys = "every: 5m, keep: 7, directory: kept, command: [bin/copy, --to, 's3://b']";
         let custom = backup(&format!("backup: {{{keys}}}")).unwrap();
         assert_eq!(custom.directory, Path::new("/etc/navarch/kept"));
@@ -153,7 +179,6 @@ mod tests {
     }
 
     #[rstest]
-    #[case::no_schedule("{keep: 3}", "server.backup.every: missing; write for example `every: 1h`")]
     #[case::too_often("{every: 10ms}", "server.backup.every: must be at least `1s`")]
     #[case::no_duration("{every: hourly}", "`hourly` is not a duration")]
     #[case::none_kept("{every: 1h, keep: 0}", "server.backup.keep: `0` is out of range: 1 to")]
