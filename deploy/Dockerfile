@@ -19,14 +19,14 @@ ENV XDG_CONFIG_HOME=/etc
 
 # A numeric ID lets Kubernetes verify that the user is not root.
 USER 65532:65532
-# `navarch dev` creates its data directory in the working directory.
+# `navarch dev` creates its data directory in the working directory. A replica's default backups are on this volume too.
 WORKDIR /var/lib/navarch
 VOLUME /var/lib/navarch
 EXPOSE 50051 50052
 STOPSIGNAL SIGTERM
 
 # A replica is healthy if it serves an up-to-date read, which requires a leader and a quorum. Set NAVARCH_SERVER
-# if the replica is not at localhost:50051. The token comes from the container's environment.
+# if the replica is not at localhost:50051. The token comes from the container's environment, or from `token_file` in context.yaml.
 HEALTHCHECK --interval=5s --timeout=5s --start-period=30s --retries=3 \
     CMD ["/usr/bin/navarch", "--timeout", "3s", "--output", "name", "breaker", "list"]
 

@@ -4,8 +4,9 @@
 #   docker-compose -f deploy/compose.yaml up -d                       # or docker compose
 #   docker-compose -f deploy/compose.yaml exec r1 navarch status
 #
-# NAVARCH_AUTH_TOKEN and NAVARCH_AGENT_TOKEN come from the environment of `up`. If they are unset, every caller on this
-# network has operator access.
+# Every call needs a token. `navarch` in a replica's container uses the admin token that the replica generates at each start,
+# and each machine gets its own join credential. To call from elsewhere, run `navarch token create` in a replica's container, or
+# set NAVARCH_AUTH_TOKEN for `up`.
 
 x-container: &container
   image: ${NAVARCH_IMAGE:-navarch:dev}
@@ -70,7 +71,8 @@ services:
       - tls:/etc/navarch/tls:ro
       - r3:/var/lib/navarch
 
-  # A fake cloud. Each launched instance runs an agent inside this process.
+  # A fake cloud. Each launched instance runs an agent inside this process. Unlike a real cloud, it has no TLS and no token,
+  # so do not publish its port.
   cloud:
     <<: *container
     networks: [control]

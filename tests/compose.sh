@@ -19,9 +19,7 @@ fi
 
 project=navarch-test-$$
 export NAVARCH_IMAGE=$project:test
-# Random tokens enable authentication for this run.
-NAVARCH_AUTH_TOKEN=operator-$RANDOM$RANDOM NAVARCH_AGENT_TOKEN=agent-$RANDOM$RANDOM
-export NAVARCH_AUTH_TOKEN NAVARCH_AGENT_TOKEN
+unset NAVARCH_AUTH_TOKEN NAVARCH_AGENT_TOKEN
 compose+=(--project-name "$project" --file deploy/compose.yaml)
 replicas=(r1 r2 r3)
 log=$(mktemp)
@@ -112,6 +110,10 @@ docker run --rm --network "${project}_control" "$NAVARCH_IMAGE" --insecure --ser
     >>"$log" 2>&1 || code=$?
 [ "$code" -eq 6 ] || fail "a caller without a token exited with code $code, not 6"
 progress "replicas run as user 65532 on a read-only root file system, and require a token"
+has_backup() { at r1 status --output json | grep -F '"path": "/var/lib/navarch/backups/navarch-'; }
+await "a backup is on the leader's volume" has_backup
+at r2 snapshot save - 2>>"$log" | docker run --rm --interactive --read-only --network none "$NAVARCH_IMAGE" snapshot inspect - \
+    >>"$log" 2>&1 || fail "a snapshot through a pipe"
 
 write_batch r1 r2 r3
 check_written r1 r2 r3

@@ -9,8 +9,10 @@ cluster:
     - {name: r2, address: "r2:50052"}
     - {name: r3, address: "r3:50052"}
   tls: {ca: tls/ca.pem, cert: tls/r3.pem, key: tls/r3-key.pem}
+  join_key: tls/join.key
 
 server:
+  require_token: true
   tls: {cert: tls/r3.pem, key: tls/r3-key.pem}
   heartbeat_interval: 5s
 
@@ -22,5 +24,6 @@ pools:
     provider: cloud
     instance_type: h100-8x
     region: local
+    user_data: agent
     min_nodes: 2
     max_nodes: 8
