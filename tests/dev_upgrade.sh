@@ -67,13 +67,8 @@ for replica in $(printf 'r1\nr2\nr3\n' | grep -vx "$leader") "$leader"; do
     progress "$replica runs $(navarch version --output name)"
 done
 navarch replica list
-# Each command raises the level by one, and does nothing at the highest.
-for _ in 1 2 3; do navarch replica level --raise >"$dir/output" 2>&1 || fail "the level is not raised"; done
-navarch pool pause training --for 1h >"$dir/output" 2>&1 || fail "a feature of level 1 is refused"
-# `dev` writes the configuration that it runs, with the address of its fake cloud, to each replica's file.
-{ cat "$dir/navarch-dev/r1.yaml" && echo 'instance_manager: {boot_timeout: 1h}'; } >"$dir/level-2.yaml"
-navarch apply "$dir/level-2.yaml" >"$dir/output" 2>&1 || fail "a feature of level 2 is refused"
+navarch pool pause training --for 1h >"$dir/output" 2>&1 || fail "a write is refused"
 at_minimum || fail "the pools have changed"
 kill -INT "$agent" "$dev"
 wait "$dev" || fail "dev exited with code $?"
-progress "upgraded: level raised, five instances launched in total, and the agent stayed active"
+progress "upgraded: five instances launched in total, and the agent stayed active"

@@ -1,8 +1,8 @@
-"""Tests that drains keep waiting for their jobs during a rolling upgrade, a rollback and the rise of the feature level.
+"""Tests that drains keep waiting for their jobs during a rolling upgrade and a rollback.
 
-The agents are of both builds. The arguments are the release's binary and its feature level.
+The agents are of both builds. The argument is the release's binary.
 
-    NAVARCH=target/debug/navarch target/peers/bin/python tests/peers/upgrade_drains.py "$(tests/released/build.sh 0.4.1)" 3
+    NAVARCH=target/debug/navarch target/peers/bin/python tests/peers/upgrade_drains.py "$(tests/released/build.sh 0.5.1)"
 """
 
 from __future__ import annotations
@@ -14,25 +14,17 @@ from programs import PROGRAM
 from scheduler_fleet import REPLICAS, Testbed, testbed
 from scheduler_story import Story
 
-HIGHEST_LEVEL = 4
 
-
-def play(bed: Testbed, release: str, first_level: int) -> None:
+def play(bed: Testbed, release: str) -> None:
     kubernetes = scheduler_kubernetes.Kubernetes(bed.programs)
     pool = bed.start_scheduler(kubernetes)
     del pool["autoscaling"], pool["workload"]["fatal_deadline"]
-    # The default taint needs a higher feature level than the release may have.
-    pool["notifier"]["kubernetes"]["status_taint"] = False
     group = bed.start_group(build=release)
     # Each step of a story checks that no job has been ended.
     story = Story(bed.name, group, kubernetes, 3, 3)
     story.machines.builds = [release, PROGRAM]
 
-    def level() -> int:
-        return int(group.query("replica", "level")["level"])
-
-    story.wait("the release's feature level", lambda: level() == first_level)
-    group.run("replica", "level", "--hold")
+    story.wait("the release's feature level", lambda: int(group.query("replica", "level")["level"]) == 4)
     group.apply(pool | {"min_nodes": 2, "health": {"repair": ["replace"], "replace_at_once_percent": 100}})
     group.scale(3, "1h")
     for job in story.jobs:
@@ -59,11 +51,6 @@ def play(bed: Testbed, release: str, first_level: int) -> None:
             group.processes[name] = group.start(name)
             story.wait(f"{name} {when}", lambda one=name: group.serves(one))
         check(when)
-    group.run("replica", "level", "--release")
-    if first_level < HIGHEST_LEVEL:
-        group.run("replica", "level", "--raise")
-        assert level() == first_level + 1
-        check(f"at level {first_level + 1}")
 
     for job in story.jobs:
         story.finish(job)
@@ -76,4 +63,4 @@ if __name__ == "__main__":
         print(f"SKIPPED: {reason}")
     else:
         with testbed("upgrade") as testing:
-            play(testing, sys.argv[1], int(sys.argv[2]))
+            play(testing, sys.argv[1])

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Builds the binary of a release from git, caches it, and prints its path: `tests/released/build.sh 0.2.0`. Exits with code 3
+# Builds the binary of a release from git, caches it, and prints its path: `tests/released/build.sh 0.5.1`. Exits with code 3
 # if this clone does not have the commit.
 set -euo pipefail
 cd "$(dirname "$0")/../.."

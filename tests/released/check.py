@@ -4,8 +4,8 @@
     tests/released/check.py target/debug/navarch [RELEASE...]
 
 Each stored replica is started alone. Without a leader its state cannot change, so its responses must match the recorded ones.
-Then the whole group is started, and then a group restored from the snapshot. Verbs, flags, metrics, configuration files and
-scenarios must still work. Prints one line per check, and exits with 1 if any failed.
+Then the whole group is started, and then a group restored from the snapshot. If the release's folder records verbs, flags,
+metrics, configuration files and scenarios, they must still work. Prints one line per check, and exits with 1 if any failed.
 """
 
 import argparse
@@ -90,6 +90,7 @@ class Release:
 
     def __init__(self, folder: Path, binary: Path) -> None:
         self.folder, self.binary, self.failed = folder, binary, 0
+        self.has_interfaces = (folder / "verbs.txt").exists()
 
     def print_result(self, what: str, problems: list[str]) -> None:
         self.failed += bool(problems)
@@ -97,9 +98,10 @@ class Release:
         print(f"{word:8} {self.folder.name}: {what}", *problems[:20], sep="\n    ", flush=True)
 
     def check(self) -> None:
-        self.print_result("verbs and flags", list(verbs.broken(self.binary, self.lines("verbs.txt"))))
-        self.print_result("configuration files", self.refused("examples", "config"))
-        self.print_result("scenarios", self.refused("scenarios", "sim"))
+        if self.has_interfaces:
+            self.print_result("verbs and flags", list(verbs.broken(self.binary, self.lines("verbs.txt"))))
+            self.print_result("configuration files", self.refused("examples", "config"))
+            self.print_result("scenarios", self.refused("scenarios", "sim"))
         with tempfile.TemporaryDirectory(prefix="navarch-check-") as scratch:
             data, restored = Path(scratch, "data"), Path(scratch, "restored")
             unpack(self.folder / "data.tar.gz", data)
@@ -114,11 +116,12 @@ class Release:
                 self.print_result(
                     "the configuration is unchanged", running.wait_until_ok(lambda: self.changes(data))
                 )
-                node = recorded["commands"][0]["nodeId"]
-                refused = running.wait_until_ok(self.hold_pools)
-                self.print_result("metrics", refused or running.wait_until_ok(lambda: self.missing_series(node)))
-                silent = running.wait_until_ok(lambda: [path for path in PATHS if not first_line(PORT, path)])
-                self.print_result("paths", silent)
+                if self.has_interfaces:
+                    node = recorded["commands"][0]["nodeId"]
+                    refused = running.wait_until_ok(self.hold_pools)
+                    self.print_result("metrics", refused or running.wait_until_ok(lambda: self.missing_series(node)))
+                    silent = running.wait_until_ok(lambda: [path for path in PATHS if not first_line(PORT, path)])
+                    self.print_result("paths", silent)
             target: list[str | Path] = ["--config", data / "r1.yaml", "--data-dir", restored]
             snapshot = self.folder / "fleet.snapshot"
             done = verbs.run(self.binary, "snapshot", "restore", *target, "--yes-take-over", snapshot)

@@ -2,7 +2,7 @@
 
 #![allow(clippy::disallowed_methods, reason = "a test reads the files of releases")]
 
-use std::{collections::BTreeSet, fs, io::Read as _};
+use std::{fs, io::Read as _};
 
 use navarch_fleet::required_level;
 use navarch_proto::fleet::Proposal;
@@ -10,33 +10,8 @@ use prost_reflect::{
     DescriptorPool, DynamicMessage, FieldDescriptor, Kind, MapKey, MessageDescriptor, Value,
 };
 
-/// The folders of `tests/released`, with the feature level of each release.
-const RELEASES: [(&str, u32); 7] = [
-    ("2570083", 0),
-    ("0.2.0", 1),
-    ("0.3.0", 2),
-    ("0.4.0", 3),
-    ("0.4.1", 3),
-    ("0.5.0", 4),
-    ("0.5.1", 4),
-];
-
-/// New fields that need no higher feature level when set alone, each with the reason.
-const EXEMPT: [(&str, &str); 4] = [
-    (
-        "apply_fleet_spec.compared_revision",
-        "it only decides whether `changes` is used, and `changes` requires level 1",
-    ),
-    (
-        "apply_fleet_spec.spec.pools.metrics.prometheus.password_env",
-        "the configuration parser rejects it without `username`, which requires level 1",
-    ),
-    (
-        "register_node.request.metadata.boot_id",
-        "the API clears it at level 0, so that newer agents can still register",
-    ),
-    ("set_level", "it raises the level, so every replica is asked for its support instead"),
-];
+/// The releases whose replicas can run beside this build, with the feature level of each.
+const RELEASES: [(&str, u32); 2] = [("0.5.0", 4), ("0.5.1", 4)];
 
 /// How many times a recursive protobuf message is nested in itself. Two levels cover nested
 /// autoscaling strategies.
@@ -136,24 +111,17 @@ fn proposal_fields_added_after_a_release_require_a_higher_feature_level() {
     let proposal_in =
         |pool: DescriptorPool| pool.get_message_by_name("navarch.fleet.v1.Proposal").unwrap();
     let current = proposal_in(DescriptorPool::decode(navarch_proto::DESCRIPTORS).unwrap());
-    let mut unused: BTreeSet<_> = EXEMPT.iter().map(|(path, _)| *path).collect();
     let mut uncovered = Vec::new();
     for (release, level) in RELEASES {
         let released = proposal_in(released_descriptors(release));
         for Addition { path, message } in additions(&current, &released, &[]) {
             let kind = message.transcode_to::<Proposal>().unwrap().kind.unwrap();
-            if required_level(&kind) > level {
-                continue;
-            }
-            if EXEMPT.iter().any(|(exempt, _)| *exempt == path) {
-                unused.remove(path.as_str());
-            } else {
+            if required_level(&kind) <= level {
                 uncovered.push(format!("{path} is unknown to {release}, which has level {level}"));
             }
         }
     }
     assert!(uncovered.is_empty(), "give these a `(navarch.level)`: {uncovered:#?}");
-    assert!(unused.is_empty(), "remove these from `EXEMPT`: {unused:?}");
 }
 
 #[test]
