@@ -115,7 +115,8 @@ pub mod api {
     /// The Connect protocol, translated to gRPC.
     pub mod connect {
         pub use navarch_connect::{
-            Answer, Bridge, BridgeParts, Gate, Limits, MethodTable, MethodTableError, OpenGate,
+            Answer, Bridge, BridgeParts, CallAuthorizer, Limits, MethodTable, MethodTableError,
+            OpenGate,
         };
     }
 

@@ -241,19 +241,6 @@ fn help_groups_commands_by_task_with_developer_tools_last_at_any_terminal_width(
     }
 }
 
-#[test]
-fn deprecated_command_names_are_hidden_from_the_help_and_name_their_replacements() {
-    for (parent, old, new) in
-        [(&[][..], "drift", "versions"), (&["node"][..], "reset", "reset-secret")]
-    {
-        let help = |words: &[&str]| text(&run(&[parent, words, &["-h"]].concat()).stdout);
-        let is_listed = |name| help(&[]).contains(&format!("\n  {name} "));
-        assert!(is_listed(new) && !is_listed(old), "{}", help(&[]));
-        let own = help(&[old]);
-        assert!(own.starts_with("Deprecated") && own.contains(new), "{own}");
-    }
-}
-
 /// Returns whether the process exists and is not a zombie.
 fn is_running(pid: u32) -> bool {
     let status = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();

@@ -78,9 +78,7 @@ pub use leadership::Leadership;
 pub use levels::{Build, LevelHold, ReplicaBuild};
 pub use log_store::{LogSyncs, MemoryDisk};
 pub use offline_export::{OfflineExport, OfflineExportError, export_directory};
-#[allow(deprecated, reason = "released name")]
-pub use peer_probe::Presence;
-pub use peer_probe::{Answering, PeerProbe, probe_peers, probe_peers as who_answers};
+pub use peer_probe::{Answering, PeerProbe, probe_peers};
 pub use proposer::Applied;
 pub use rejoin::RejoinChange;
 pub use relay::RelayHandler;

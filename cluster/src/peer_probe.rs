@@ -59,7 +59,3 @@ fn answering(hello: peer::HelloResponse) -> Answering {
     let group_id = hello.identity.map(|identity| identity.cluster_id);
     Answering { name: hello.name, group_id: group_id.filter(|id| !id.is_empty()) }
 }
-
-/// The old name of [`PeerProbe`].
-#[deprecated(since = "0.2.0", note = "renamed to `PeerProbe`")]
-pub type Presence = PeerProbe;

@@ -186,18 +186,6 @@ impl Replica {
         self.inner.context.leader_wait_limit()
     }
 
-    /// The old name of [`Replica::leader_wait_limit`].
-    #[deprecated(since = "0.3.0", note = "renamed to `leader_wait_limit`")]
-    pub fn patience(&self) -> Duration {
-        self.leader_wait_limit()
-    }
-
-    /// The old name of [`Replica::set_vitals`].
-    #[deprecated(since = "0.3.0", note = "renamed to `set_vitals`")]
-    pub fn tell_vitals(&self, vitals: Vitals) {
-        self.set_vitals(vitals);
-    }
-
     /// Returns whether this replica has had no leader since startup or for several election
     /// timeouts. Its state may then be stale.
     pub fn is_cut_off(&self) -> bool {

@@ -87,12 +87,6 @@ pub fn next_heartbeat_delay(interval: Duration, failed: bool, random: f64) -> Du
     if failed { interval.mul_f64(0.85 + 0.15 * random) } else { interval }
 }
 
-/// The old name of [`next_heartbeat_delay`].
-#[deprecated(since = "0.3.0", note = "renamed to `next_heartbeat_delay`")]
-pub fn after_beat(interval: Duration, failed: bool, random: f64) -> Duration {
-    next_heartbeat_delay(interval, failed, random)
-}
-
 /// Returns the heartbeat timeout per replica. A replica whose machine is down never responds, so
 /// after a failure the next heartbeat tries up to three replicas. Normally one replica gets the
 /// full timeout, in case the leader is slow. Every second retry also gets the full timeout, because

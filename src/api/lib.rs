@@ -69,8 +69,3 @@ pub use self::{
     other_replicas::ReplicaAddresses,
     ui::ui,
 };
-#[allow(deprecated, reason = "released name")]
-pub use self::{
-    compat::deprecated::{Doors, OwnNames, TokenGate},
-    dispatch::dispatcher::Forward,
-};

@@ -133,10 +133,6 @@ pub(crate) enum Command {
     Top(TopArguments),
     /// Compare the driver, kernel and firmware versions of each pool's nodes
     Versions(VersionsArguments),
-    /// Deprecated name of `navarch versions`
-    // Unlike a clap alias, a hidden command keeps the shell completion of its flags.
-    #[command(hide = true)]
-    Drift(VersionsArguments),
     /// Show the switches and NVLink domains of the nodes, or import or export them
     Topology(TopologyArguments),
     /// List, inspect and annotate the outages of nodes
@@ -231,7 +227,7 @@ impl Command {
             Self::Gpu(command) => command.run(invocation).await,
             Self::Pool(command) => command.run(invocation).await,
             Self::Top(arguments) => arguments.run(invocation).await,
-            Self::Versions(arguments) | Self::Drift(arguments) => arguments.run(invocation).await,
+            Self::Versions(arguments) => arguments.run(invocation).await,
             Self::Topology(arguments) => arguments.run(invocation).await,
             Self::Incident(command) => command.run(invocation).await,
             Self::Reliability(arguments) => arguments.run(invocation).await,

@@ -22,8 +22,6 @@ const VALID_LINES: &[&str] = &[
     "navarch agent check --sys-dir DIR --expect ports=8 -o json",
     "navarch versions --pool P",
     "navarch node reset-secret ID --reason because",
-    "navarch node reset ID --reason because",
-    "navarch drift --pool P",
     "navarch topology --pool P",
     "navarch topology export --format slurm-block --pool P --block-sizes 16,32",
     "navarch breaker reset domain nvlink:NAME --reason because",

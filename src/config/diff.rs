@@ -32,16 +32,6 @@ pub fn diff_with_removal_notes(
     lines
 }
 
-/// Deprecated name of `diff_with_removal_notes`.
-#[deprecated(since = "0.3.0", note = "renamed to `diff_with_removal_notes`")]
-pub fn diff_telling(
-    old: &FleetSpec,
-    new: &FleetSpec,
-    left: impl Fn(&str, &str) -> String,
-) -> Vec<String> {
-    diff_with_removal_notes(old, new, left)
-}
-
 /// A named entry of the `providers` or `pools` block.
 trait Named {
     const BLOCK: &'static str;

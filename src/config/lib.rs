@@ -60,8 +60,6 @@ mod mistakes_test;
 mod pool_mistakes_test;
 
 pub use dev::dev_file;
-#[allow(deprecated, reason = "released name")]
-pub use diff::diff_telling;
 pub use diff::{diff, diff_with_removal_notes};
 pub use group::backup::BackupConfig;
 pub use group::replica::{CertificateFiles, InitialReplica, ReplicaConfig, Timings, TlsFiles};

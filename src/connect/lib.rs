@@ -54,6 +54,3 @@ pub use gate::{CallAuthorizer, OpenGate};
 pub use limits::Limits;
 pub use methods::{MethodTable, MethodTableError};
 pub use reply::Answer;
-
-/// The old name of [`CallAuthorizer`]. A trait cannot have a deprecated alias.
-pub use gate::CallAuthorizer as Gate;

@@ -19,7 +19,7 @@
 //! | `retention` | deletes old records and enforces expiry times |
 //! | `notify`, `ssh` | notification targets and observers; the SSH client |
 //! | `keyed_calls`, `periods`, `reasons`, `retries` | concurrent calls, intervals, limits and backoff |
-//! | `compat` | the rules of older feature levels, and deprecated names |
+//! | `compat` | the rules of older feature levels |
 
 mod alert;
 mod breaker;
@@ -53,8 +53,6 @@ use navarch_notify::Observers;
 use navarch_scaling::{Autoscalers, metrics_source::Sources};
 use navarch_store::{leader::Controller, liveness::Liveness};
 
-#[expect(deprecated, reason = "released names")]
-pub use self::compat::deprecated::{Build, BuildChannels};
 #[doc(hidden)]
 pub use self::{
     alert::alert_sender::{AlertSender, BuildWebhook},

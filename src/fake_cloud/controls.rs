@@ -82,20 +82,6 @@ impl Controls {
         Ok(())
     }
 
-    /// The old name of [`Self::set_capacity_outage`].
-    ///
-    /// # Errors
-    ///
-    /// Fails if the cloud has stopped.
-    #[deprecated(since = "0.2.0", note = "renamed to `set_capacity_outage`")]
-    pub fn set_drought(
-        &self,
-        instance_type: Option<&str>,
-        dry: bool,
-    ) -> Result<(), AuditLogClosed> {
-        self.set_capacity_outage(instance_type, dry)
-    }
-
     fn cloud_state(&self) -> Result<Arc<CloudState>, AuditLogClosed> {
         self.cloud_state.upgrade().ok_or(AuditLogClosed)
     }

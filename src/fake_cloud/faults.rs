@@ -224,14 +224,6 @@ impl Faults {
     }
 }
 
-/// The old name of [`InjectedFault`].
-#[deprecated(since = "0.3.0", note = "renamed to `InjectedFault`")]
-pub type Hit = InjectedFault;
-
-/// The old name of [`InvalidFaultPlan`].
-#[deprecated(since = "0.3.0", note = "renamed to `InvalidFaultPlan`")]
-pub type PlanRefused = InvalidFaultPlan;
-
 #[cfg(test)]
 mod tests {
     use super::*;

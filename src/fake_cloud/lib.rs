@@ -33,14 +33,6 @@
 pub mod agents;
 pub mod audit_log;
 pub mod faults;
-/// The old name of [`audit_log`], with the old names of its types.
-#[deprecated(since = "0.2.0", note = "renamed to `audit_log`")]
-pub mod ledger {
-    pub use super::audit_log::{
-        AuditLogClosed as LedgerClosed, AuditLogEntry as LedgerEntry, AuditLogFile as LedgerFile,
-        AuditLogWriter as LedgerWriter, *,
-    };
-}
 
 mod cloud_state;
 mod controls;

@@ -82,10 +82,6 @@ pub use breaker::model::{
 };
 pub use check::queries::{ACTIVE_CHECKS_LABEL, sweep_name};
 pub use codec::{envelope::ENVELOPE_FORMAT, record::SnapshotError, snapshot::SNAPSHOT_FORMAT};
-#[allow(deprecated, reason = "the old names stay available")]
-pub use compat::deprecated::{
-    Administrative, GivenUpGpu, Opening, RuleRemark, RuleRemarkKey, Told,
-};
 #[doc(hidden)]
 pub use compat::feature::Feature;
 #[doc(hidden)]

@@ -103,7 +103,3 @@ pub enum ReportError {
         limit: usize,
     },
 }
-
-/// The old name of [`ReportError`].
-#[deprecated(since = "0.3.0", note = "renamed to `ReportError`")]
-pub type JudgeError = ReportError;

@@ -104,21 +104,6 @@ impl HealthEvaluator {
         Ok((report_evaluation.verdict(), observations))
     }
 
-    /// Deprecated predecessor of [`HealthEvaluator::evaluate`].
-    ///
-    /// # Errors
-    ///
-    /// Returns [`ReportError`] if the report exceeds a size limit.
-    #[deprecated(since = "0.3.0", note = "use `evaluate`")]
-    pub async fn judge(
-        &self,
-        fleet: &FleetState,
-        report: &ReportHealthRequest,
-        (now, request_id): (LogTime, &str),
-    ) -> Result<Verdict, ReportError> {
-        self.evaluate(fleet, report, now, request_id).await
-    }
-
     /// Returns the compile error if this binary rejects the fleet's policy, which can happen when a
     /// different version accepted it.
     pub fn problem(&self, fleet: &FleetState) -> Option<Arc<str>> {
@@ -159,10 +144,6 @@ impl HealthEvaluator {
         }
     }
 }
-
-/// The old name of [`HealthEvaluator`].
-#[deprecated(since = "0.2.0", note = "renamed to `HealthEvaluator`")]
-pub type Judge = HealthEvaluator;
 
 #[cfg(test)]
 #[path = "health_evaluator_test.rs"]

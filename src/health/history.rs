@@ -32,10 +32,6 @@ pub struct ReportContext<'a> {
     pub request_id: &'a str,
 }
 
-/// The old name of [`ReportContext`].
-#[deprecated(since = "0.3.0", note = "renamed to `ReportContext`")]
-pub type Past<'a> = ReportContext<'a>;
-
 /// A node's event history as queried by rules. The report's events are added one at a time.
 pub(super) struct History<'a> {
     past: ReportContext<'a>,

@@ -68,14 +68,8 @@ mod policy_test;
 mod shadow_test;
 
 pub use deciding_rule::CHECK_NAME;
-#[allow(deprecated, reason = "released name")]
-pub use error::JudgeError;
 pub use error::{PolicyError, ReportError};
 pub use health_evaluator::HealthEvaluator;
-#[allow(deprecated, reason = "released name")]
-pub use health_evaluator::Judge;
-#[allow(deprecated, reason = "released name")]
-pub use history::Past;
 pub use history::ReportContext;
 pub use policy::Policy;
 #[doc(hidden)]

@@ -234,12 +234,6 @@ impl Policy {
         rules.map(|rule| rule.cost_ns).sum::<u64>().div_ceil(1_000)
     }
 
-    /// The old name of [`Self::max_cost_us`].
-    #[deprecated(since = "0.3.0", note = "renamed to `max_cost_us`")]
-    pub fn most_us(&self) -> u64 {
-        self.max_cost_us()
-    }
-
     /// Returns whether any rule queries the event history.
     pub fn looks_back(&self) -> bool {
         !self.rules.queries.is_empty()

@@ -46,7 +46,3 @@ pub fn panic_message(panic: &(dyn Any + Send)) -> &str {
     let text = panic.downcast_ref::<&str>().copied();
     text.or_else(|| panic.downcast_ref::<String>().map(String::as_str)).unwrap_or("no message")
 }
-
-/// The old name of [`PluginCallError`].
-#[deprecated(since = "0.2.0", note = "renamed to `PluginCallError`")]
-pub type Mishap = PluginCallError;

@@ -30,7 +30,3 @@ impl Sub<Duration> for Instant {
         Self(self.0.saturating_sub(duration))
     }
 }
-
-/// The old name of [`Instant`].
-#[deprecated(since = "0.2.0", note = "renamed to `Instant`")]
-pub type Moment = Instant;

@@ -54,8 +54,6 @@ pub use fake_clock::FakeClock;
 pub use guard::{PluginCallError, guarded, panic_message};
 pub use instant::Instant;
 pub use network::{Acceptor, ByteStream, Detached, Network, ServerSocket, Stream, SystemNetwork};
-#[allow(deprecated, reason = "the old name stays available")]
-pub use program::run_program_on;
 pub use program::{ProgramEnd, run_program, run_program_with_input};
 pub use shared_rng::SharedRng;
 pub use spawner::{Spawner, SystemSpawner, TaskHandle};
@@ -76,6 +74,3 @@ pub use self::{
     supervisor::{TaskPanic, supervise},
     yaml::{from_yaml, from_yaml_documents},
 };
-
-#[allow(deprecated, reason = "re-exports of deprecated aliases")]
-pub use self::{guard::Mishap, instant::Moment, network::Port, shared_rng::Chance};

@@ -298,10 +298,6 @@ fn open(address: SocketAddr) -> io::Result<TcpListener> {
     socket.listen(BACKLOG)
 }
 
-/// The old name of [`ServerSocket`].
-#[deprecated(since = "0.2.0", note = "renamed to `ServerSocket`")]
-pub type Port = ServerSocket;
-
 #[cfg(test)]
 mod tests {
     use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};

@@ -85,21 +85,6 @@ async fn run(
         .map_or_else(|elapsed| Ok(Err(elapsed)), |ended| ended.map(Ok))
 }
 
-/// Deprecated predecessor of [`run_program_with_input`].
-///
-/// # Errors
-///
-/// See [`run_program`].
-#[deprecated(since = "0.3.0", note = "use `run_program_with_input`")]
-pub async fn run_program_on(
-    clock: &Clock,
-    command: Command,
-    input: &[u8],
-    (limit, max_output): (Duration, usize),
-) -> io::Result<Result<ProgramEnd, Elapsed>> {
-    run_program_with_input(clock, command, input, limit, max_output).await
-}
-
 /// Kills a subprocess's process group and descendants on drop.
 struct Group {
     leader: Child,

@@ -63,10 +63,6 @@ impl fmt::Debug for SharedRng {
     }
 }
 
-/// The old name of [`SharedRng`].
-#[deprecated(since = "0.2.0", note = "renamed to `SharedRng`")]
-pub type Chance = SharedRng;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -36,8 +36,6 @@ mod webhook_test;
 
 pub use navarch_host::Environment;
 
-#[allow(deprecated, reason = "released name")]
-pub use self::targets::{Channels, tells_workloads};
 #[doc(hidden)]
 pub use self::{
     alert_message::AlertMessage,

@@ -30,16 +30,6 @@ pub struct NotificationTargets {
     pub health: Option<Arc<dyn NodeHealthObserver>>,
 }
 
-/// The old name of [`NotificationTargets`].
-#[deprecated(since = "0.3.0", note = "renamed to `NotificationTargets`")]
-pub type Channels = NotificationTargets;
-
-/// The old name of [`has_workload_system`].
-#[deprecated(since = "0.3.0", note = "renamed to `has_workload_system`")]
-pub fn tells_workloads(spec: Option<&NotifierSpec>) -> bool {
-    has_workload_system(spec)
-}
-
 impl NotificationTargets {
     /// Returns targets that discard all notifications.
     pub fn noop() -> Self {

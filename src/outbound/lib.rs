@@ -155,7 +155,3 @@ pub fn causes(error: &dyn Error) -> String {
     }
     text
 }
-
-/// The old name of [`TransportError`].
-#[deprecated(since = "0.3.0", note = "renamed to `TransportError`")]
-pub type Loss = TransportError;

@@ -31,11 +31,3 @@ impl fmt::Debug for CustomProviders {
         formatter.debug_set().entries(self.0.keys()).finish()
     }
 }
-
-/// The old name of [`CustomProviderFactory`].
-#[deprecated(since = "0.2.0", note = "renamed to `CustomProviderFactory`")]
-pub type BuildOwn = CustomProviderFactory;
-
-/// The old name of [`CustomProviders`].
-#[deprecated(since = "0.2.0", note = "renamed to `CustomProviders`")]
-pub type OwnProviders = CustomProviders;

@@ -50,10 +50,6 @@ pub enum RetryAdvice {
     Ambiguous,
 }
 
-/// The old name of [`RetryAdvice`].
-#[deprecated(since = "0.3.0", note = "renamed to `RetryAdvice`")]
-pub type Conclusion = RetryAdvice;
-
 /// Retry delay used when the provider does not specify one.
 const DEFAULT_WAIT: Duration = Duration::from_secs(5);
 

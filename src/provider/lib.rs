@@ -91,11 +91,7 @@ pub use cloud::{LISTING_LAG, observes};
 #[doc(hidden)]
 pub use contract::ScalingGroups;
 pub use contract::{CallRate, HostFault, OrderCheck, Provider, Restart, Termination};
-#[allow(deprecated, reason = "released name")]
-pub use custom::{BuildOwn, OwnProviders};
 pub use custom::{CustomProviderFactory, CustomProviders};
-#[allow(deprecated, reason = "released name")]
-pub use error::Conclusion;
 pub use error::{ProviderError, RetryAdvice};
 #[doc(hidden)]
 pub use gcp::label_value;

@@ -59,18 +59,6 @@ impl Autoscalers {
         self.0.get(pool).map(|custom| custom.name.as_str())
     }
 
-    /// The old name of [`Autoscalers::has_only_limits`].
-    #[deprecated(since = "0.3.0", note = "renamed to `has_only_limits`")]
-    pub fn know_limits_alone(&self, pool: &PoolSpec) -> bool {
-        self.has_only_limits(pool)
-    }
-
-    /// The old name of [`Autoscalers::custom_name`].
-    #[deprecated(since = "0.3.0", note = "renamed to `custom_name`")]
-    pub fn own_name(&self, pool: &str) -> Option<&str> {
-        self.custom_name(pool)
-    }
-
     /// Returns the name of the custom autoscaler that produced `reason`, if any.
     pub fn author(reason: &str) -> Option<&str> {
         custom_name_of(reason)

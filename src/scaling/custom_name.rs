@@ -37,20 +37,6 @@ pub(super) fn custom_name_of(reason: &str) -> Option<&str> {
     check_custom_name("", name).is_ok().then_some(name)
 }
 
-/// The old name of [`check_custom_name`].
-///
-/// # Errors
-///
-/// Returns an error if the name is not a valid custom name.
-#[deprecated(since = "0.3.0", note = "renamed to `check_custom_name`")]
-pub fn check_own_name(what: &'static str, name: &str) -> Result<(), CustomNameError> {
-    check_custom_name(what, name)
-}
-
-/// The old name of [`CustomNameError`].
-#[deprecated(since = "0.2.0", note = "renamed to `CustomNameError`")]
-pub type OwnNameError = CustomNameError;
-
 #[cfg(test)]
 mod tests {
     use super::*;

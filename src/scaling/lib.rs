@@ -59,8 +59,6 @@ use navarch_proto::fleet::{Autoscaling, autoscaling::Strategy};
 pub use autoscaler::Autoscaler;
 pub use autoscalers::Autoscalers;
 pub use custom_name::{CustomNameError, check_custom_name};
-#[allow(deprecated, reason = "released name")]
-pub use custom_name::{OwnNameError, check_own_name};
 pub use decision::{Cause, Decision};
 #[doc(hidden)]
 pub use demand::with_demand;
@@ -68,8 +66,6 @@ pub use inputs::{from_inputs, to_inputs};
 #[doc(hidden)]
 pub use launch_hold::{LaunchHold, hold_label};
 pub use needs::Needs;
-#[allow(deprecated, reason = "released name")]
-pub use plan::Gates;
 pub use plan::{ScalingHolds, plan_target};
 #[doc(hidden)]
 pub use scale_down::ScaleDownPlan;

@@ -18,10 +18,6 @@ pub struct ScalingHolds {
     pub hold_until_ms: u64,
 }
 
-/// The old name of [`ScalingHolds`].
-#[deprecated(since = "0.3.0", note = "renamed to `ScalingHolds`")]
-pub type Gates = ScalingHolds;
-
 /// Returns the autoscaler's decision after applying cooldowns and the suspension that follows
 /// manual scaling. A cooldown blocks load-driven changes in its direction, but not scale-ups that
 /// compensate for unhealthy nodes. The suspension blocks both. A target outside the pool's limits

@@ -59,8 +59,6 @@ pub use self::{
     training::strategy::{spare_variants, variants},
     world::work::WorkTotals,
 };
-#[allow(deprecated, reason = "released name")]
-pub use self::{run::Done, scenario::built_in::Shipped};
 
 /// Runs a scenario on a fake clock, on a dedicated thread.
 ///

@@ -131,10 +131,6 @@ impl ExecutedStep {
     }
 }
 
-/// The old name of [`ExecutedStep`].
-#[deprecated(since = "0.3.0", note = "renamed to `ExecutedStep`")]
-pub type Done = ExecutedStep;
-
 /// The state of the fleet at one point in a run.
 #[derive(Clone, Debug, Serialize)]
 pub struct Sample {

@@ -24,7 +24,6 @@
 mod author;
 #[doc(hidden)]
 pub mod backup;
-mod compat;
 mod consensus;
 mod error;
 mod follow_up;
@@ -64,8 +63,6 @@ use navarch_proto::fleet::{Accepted, Envelope, Outcome, Proposal, outcome, propo
 use prost::Message as _;
 use tokio::sync::watch;
 
-#[allow(deprecated, reason = "released names")]
-pub use self::compat::{Adopting, Agreement, Ledger, PacedViews, SavedError, Standing};
 pub use self::{
     author::Author,
     consensus::Consensus,

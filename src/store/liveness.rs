@@ -257,17 +257,6 @@ impl Liveness {
         self.lock().heartbeats.clone()
     }
 
-    /// Returns the last heartbeats indexed by node number, with a default entry for each unused
-    /// number.
-    #[deprecated(
-        note = "the result grows with every node ever registered; use `of` to query one node"
-    )]
-    pub fn beats(&self) -> Vec<LastHeartbeat> {
-        let heartbeats = self.by_number();
-        let numbers = heartbeats.keys().next_back().map_or(0..0, |last| 0..last.saturating_add(1));
-        numbers.map(|number| heartbeats.get(&number).copied().unwrap_or_default()).collect()
-    }
-
     /// Counts the nodes whose last heartbeat is within 1.5 times their assigned interval.
     /// `usual_interval_ms` applies to nodes without an assigned interval.
     pub fn count_recently_seen(&self, now_ms: u64, usual_interval_ms: u32) -> usize {
@@ -353,10 +342,6 @@ fn mean_utilization(metrics: &NodeMetrics) -> u8 {
 fn to_percent(mean: f64) -> u8 {
     mean.clamp(0.0, 100.0) as u8
 }
-
-/// The old name of [`LastHeartbeat`].
-#[deprecated(since = "0.3.0", note = "renamed to `LastHeartbeat`")]
-pub type Beat = LastHeartbeat;
 
 #[cfg(test)]
 #[path = "liveness_test.rs"]

@@ -1,6 +1,6 @@
 #!/usr/bin/env python3
 """Runs one agent for each check of the whole machine and for each known cause of false alarms, changes the agent's machine, and compares
-the conditions in the group. Also covers the majority of a pool, `navarch drift` and `navarch agent check`."""
+the conditions in the group. Also covers the majority of a pool, `navarch versions` and `navarch agent check`."""
 
 from __future__ import annotations
 
@@ -302,11 +302,11 @@ class Group:
 
 def check_reports(group: Group) -> None:
     replica, nodes = group.replica, group.nodes()
-    minorities = [one for one in replica.query("drift --pool alike") if one["share"] != "all"]
+    minorities = [one for one in replica.query("versions --pool alike") if one["share"] != "all"]
     assert [(one["component"], one["version"], one["nodes"]) for one in minorities[1:]] == [("bios", "0.9", ["alike-but-one"])], minorities
     facts = {"driver": "550.54.15", "kernel": "6.8.0", "vbios": "96.00.74.00.01", "card_firmware": "28.39", "nvme_firmware": "E1"}
     assert {**facts, "nvlink_domain": f"01{'00' * 15}.7"}.items() <= nodes["healthy"]["machine_facts"].items(), nodes["healthy"]
-    print("ok       navarch drift names the minority")
+    print("ok       navarch versions names the minority")
     assert [one["message"] for one in nodes["check-fails"]["conditions"]] == ["no scratch"], nodes["check-fails"]
     wait_for("the breaker of the pool", lambda: any(one["name"] == "common" and one["open"] for one in replica.query("breaker list")))
     print("ok       a port that fails on every node opens the pool's breaker")

@@ -72,10 +72,6 @@ impl GpuBuffer {
     }
 }
 
-/// The old name of [`GpuEvents`].
-#[deprecated(since = "0.2.0", note = "renamed to `GpuEvents`")]
-pub type GpuNews = GpuEvents;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -44,8 +44,6 @@ use navarch_host::{Clock, Spawner};
 pub(super) use bus::is_nvidia_gpu;
 pub(super) use counters::Counters;
 pub(crate) use events::GpuBuffer;
-#[allow(deprecated, reason = "released name")]
-pub use events::GpuNews;
 pub use events::{GpuEvents, GpuReading};
 pub use fake::FakeGpus;
 pub use links::{Fabric, GpuLinks};

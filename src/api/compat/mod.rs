@@ -1,5 +1,4 @@
 //! What only older feature levels and programs of earlier releases need.
 
-pub(crate) mod deprecated;
 pub(crate) mod incomplete_registrations;
 pub(crate) mod repair_request;

@@ -268,7 +268,3 @@ impl Service<Request<axum::body::Body>> for Dispatcher {
         }
     }
 }
-
-/// The old name of [`Dispatcher`].
-#[deprecated(since = "0.2.0", note = "renamed to `Dispatcher`")]
-pub type Forward = Dispatcher;

@@ -56,9 +56,6 @@ pub(crate) enum NodeCommand {
     /// Clear a node's agent secret, so that the machine can register again after its disk is
     /// replaced
     ResetSecret(ResetSecretArguments),
-    /// Deprecated name of `navarch node reset-secret`
-    #[command(hide = true)]
-    Reset(ResetSecretArguments),
     /// Delete the record of a terminated node, or of a standalone node (whose machine Navarch does
     /// not manage)
     #[command(visible_alias = "delete")]
@@ -88,7 +85,7 @@ impl NodeCommand {
             Self::Drain(arguments) => arguments.run(invocation).await,
             Self::Repair(arguments) => arguments.run(invocation).await,
             Self::Suspects { pool } => suspects(pool.unwrap_or_default(), invocation).await,
-            Self::ResetSecret(arguments) | Self::Reset(arguments) => {
+            Self::ResetSecret(arguments) => {
                 let node_id = resolve::one(&arguments.node_id, invocation).await?;
                 reset_secret(&node_id, arguments.reason, invocation).await
             }

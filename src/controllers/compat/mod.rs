@@ -1,4 +1,4 @@
-//! The rules of older feature levels, and deprecated names.
+//! The rules of older feature levels.
 //!
 //! A controller's old rules are in the module with its name. Each function checks the feature level
 //! itself. One that replaces a current rule returns `None` at the levels where that rule applies.
@@ -7,7 +7,6 @@
 
 pub(crate) mod autoscaler;
 pub(crate) mod corrections;
-pub(crate) mod deprecated;
 pub(crate) mod drainer;
 mod drains;
 pub(crate) mod host_repairs;

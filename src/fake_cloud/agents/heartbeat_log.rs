@@ -79,14 +79,6 @@ impl HeartbeatLog {
     }
 }
 
-/// The old name of [`HeartbeatLog`].
-#[deprecated(since = "0.3.0", note = "renamed to `HeartbeatLog`")]
-pub type Beats = HeartbeatLog;
-
-/// The old name of [`HeartbeatPeriod`].
-#[deprecated(since = "0.3.0", note = "renamed to `HeartbeatPeriod`")]
-pub type Stretch = HeartbeatPeriod;
-
 #[cfg(test)]
 mod tests {
     use super::*;

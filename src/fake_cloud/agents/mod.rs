@@ -29,12 +29,8 @@ mod shared;
 
 pub(super) use credentials::Credentials;
 pub use fleet::SimulatedAgents;
-#[allow(deprecated, reason = "released name")]
-pub use heartbeat_log::{Beats, Stretch};
 pub use heartbeat_log::{HeartbeatLog, HeartbeatPeriod};
 pub use loads::Loads;
-#[allow(deprecated, reason = "released name")]
-pub use node_faults::{Ailment, Ailments};
 pub use node_faults::{NodeFault, NodeFaults};
 pub use options::AgentOptions;
 #[doc(hidden)]

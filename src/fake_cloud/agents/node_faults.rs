@@ -69,14 +69,6 @@ impl NodeFaults {
     }
 }
 
-/// The old name of [`NodeFault`].
-#[deprecated(since = "0.2.0", note = "renamed to `NodeFault`")]
-pub type Ailment = NodeFault;
-
-/// The old name of [`NodeFaults`].
-#[deprecated(since = "0.2.0", note = "renamed to `NodeFaults`")]
-pub type Ailments = NodeFaults;
-
 #[cfg(test)]
 mod tests {
     use super::*;

@@ -1,11 +1,10 @@
-//! The rules and texts of older feature levels, and deprecated names.
+//! The rules and texts of older feature levels.
 //!
 //! Old logs must replay to the same state, so the results of these rules must never change.
 
 mod convert;
 pub(crate) mod cordon_node;
 pub(crate) mod deadlines;
-pub(crate) mod deprecated;
 pub(crate) mod drain_node;
 pub(crate) mod feature;
 pub(crate) mod gate;

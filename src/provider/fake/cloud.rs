@@ -135,12 +135,6 @@ impl SimulatedCloud {
         self.has_fault(CloudFault::OddListing) && id.bytes().map(u32::from).sum::<u32>() % 3 == 0
     }
 
-    /// The old name of [`Self::set_capacity_outage`].
-    #[deprecated(since = "0.2.0", note = "renamed to `set_capacity_outage`")]
-    pub fn set_drought(&mut self, instance_type: Option<&str>, is_active: bool) {
-        self.set_capacity_outage(instance_type, is_active);
-    }
-
     /// Launches a machine for the idempotency key `key`, or returns the machine that this key
     /// already launched.
     ///

@@ -27,9 +27,6 @@ mod provider;
 mod refusal;
 mod responses;
 
-/// The old name of [`AgentLauncher`].
-#[deprecated(since = "0.3.0", note = "renamed to `AgentLauncher`")]
-pub use booter::AgentLauncher as AgentBooter;
 pub use booter::{AgentHandle, AgentLauncher, NoAgents};
 pub use cloud::SimulatedCloud;
 pub use cloud_fault::CloudFault;

@@ -75,12 +75,6 @@ impl FakeProvider {
         Ok(cloud)
     }
 
-    /// The old name of [`Self::set_capacity_outage`].
-    #[deprecated(since = "0.2.0", note = "renamed to `set_capacity_outage`")]
-    pub fn set_drought(&self, instance_type: Option<&str>, is_active: bool) {
-        self.set_capacity_outage(instance_type, is_active);
-    }
-
     fn cloud(&self) -> MutexGuard<'_, SimulatedCloud> {
         self.cloud.lock()
     }

@@ -46,15 +46,3 @@ impl<T> MetricValue<T> {
         Self::Missing(why.into())
     }
 }
-
-/// The old name of [`TimedValue`].
-#[deprecated(since = "0.3.0", note = "renamed to `TimedValue`")]
-pub type Reading<T> = TimedValue<T>;
-
-/// The old name of [`MetricValue`].
-#[deprecated(since = "0.2.0", note = "renamed to `MetricValue`")]
-pub type Figure<T> = MetricValue<T>;
-
-/// The old name of [`PoolMetricValues`].
-#[deprecated(since = "0.2.0", note = "renamed to `PoolMetricValues`")]
-pub type Figures = PoolMetricValues;

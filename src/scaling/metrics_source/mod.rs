@@ -40,12 +40,6 @@ pub use self::{
     source::{AutoscalerPass, MetricsQuery, MetricsSource},
     sources::{ResolvedMetrics, Sources},
 };
-#[allow(deprecated, reason = "released name")]
-pub use self::{
-    metric_value::{Figure, Figures, Reading},
-    source::{Question, Round},
-    sources::Found,
-};
 
 /// Returns the built-in sources in their default order: pushed, Prometheus, heartbeats.
 pub fn built_in(

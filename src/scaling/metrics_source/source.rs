@@ -52,11 +52,3 @@ pub trait MetricsSource: Send + Sync {
         None
     }
 }
-
-/// The old name of [`MetricsQuery`].
-#[deprecated(since = "0.2.0", note = "renamed to `MetricsQuery`")]
-pub type Question<'a> = MetricsQuery<'a>;
-
-/// The old name of [`AutoscalerPass`].
-#[deprecated(since = "0.2.0", note = "renamed to `AutoscalerPass`")]
-pub type Round<'a> = AutoscalerPass<'a>;

@@ -50,10 +50,6 @@ pub struct Measurement {
     pub at_ms: u64,
 }
 
-/// The old name of [`ResolvedMetrics`].
-#[deprecated(since = "0.3.0", note = "renamed to `ResolvedMetrics`")]
-pub type Found = ResolvedMetrics;
-
 impl Sources {
     /// Creates an empty set of sources. `clock` measures query timeouts.
     pub fn new(clock: Clock) -> Self {

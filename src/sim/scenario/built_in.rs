@@ -7,10 +7,6 @@ pub struct BuiltInScenario {
     pub text: &'static str,
 }
 
-/// The old name of [`BuiltInScenario`].
-#[deprecated(since = "0.3.0", note = "renamed to `BuiltInScenario`")]
-pub type Shipped = BuiltInScenario;
-
 macro_rules! scenarios {
     ($($name:literal),* $(,)?) => {
         [$(BuiltInScenario {

@@ -1,8 +1,7 @@
-use std::{collections::BTreeSet, time::Duration};
+use std::time::Duration;
 
 use async_trait::async_trait;
 use navarch_fleet::{EventKind, FleetState};
-use navarch_host::Mutex;
 
 use super::{LeaderSession, Report};
 
@@ -25,13 +24,6 @@ pub trait Controller: Send + 'static {
         &[]
     }
 
-    /// Returns the names of the trigger events. By default, these are the names of
-    /// [`trigger_events`](Self::trigger_events), so that a wrapper can forward this method alone.
-    #[deprecated(since = "0.3.0", note = "implement `trigger_events` instead")]
-    fn wakes_on(&self) -> &'static [&'static str] {
-        intern(self.trigger_events().iter().map(|kind| kind.as_str()).collect())
-    }
-
     /// Returns whether the controller also runs while the fleet is paused after a snapshot restore
     /// (adopt mode). Only controllers that never launch, terminate, quarantine or scale may do so.
     /// The default is `false`.
@@ -48,15 +40,4 @@ pub trait Controller: Send + 'static {
 
     /// Runs one reconciliation pass.
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report;
-}
-
-/// Returns a static copy of `names`. Each distinct list is allocated once.
-fn intern(names: Vec<&'static str>) -> &'static [&'static str] {
-    static LISTS: Mutex<BTreeSet<&'static [&'static str]>> = Mutex::new(BTreeSet::new());
-    let mut lists = LISTS.lock();
-    lists.get(&names[..]).copied().unwrap_or_else(|| {
-        let list = &*names.leak();
-        lists.insert(list);
-        list
-    })
 }

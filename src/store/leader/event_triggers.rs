@@ -21,7 +21,7 @@ pub(super) struct EventTriggers {
 struct Trigger {
     /// The controller's actor name. Events from this actor do not wake the controller.
     actor: String,
-    kinds: Vec<&'static str>,
+    kinds: &'static [EventKind],
     wake: Arc<Notify>,
 }
 
@@ -29,12 +29,9 @@ impl EventTriggers {
     /// Subscribes a controller to its trigger events and returns the handle that wakes it.
     pub(super) fn subscribe(&mut self, controller: &dyn Controller) -> Arc<Notify> {
         let wake = Arc::<Notify>::default();
-        #[allow(deprecated, reason = "existing controllers implement the released method")]
-        let mut kinds = controller.wakes_on().to_vec();
-        kinds.extend(controller.trigger_events().iter().map(|kind| kind.as_str()));
         self.triggers.push(Trigger {
             actor: format!("controller:{}", controller.name()),
-            kinds,
+            kinds: controller.trigger_events(),
             wake: Arc::clone(&wake),
         });
         wake
@@ -73,7 +70,7 @@ impl Trigger {
         // most of them have work pending.
         let resumptions = [EventKind::AdoptionEnded, EventKind::FleetResumed];
         resumptions.map(EventKind::as_str).contains(&kind)
-            || (self.kinds.contains(&kind) && event.actor != self.actor)
+            || (self.kinds.iter().any(|one| one.as_str() == kind) && event.actor != self.actor)
     }
 }
 
@@ -86,13 +83,12 @@ mod tests {
     use super::*;
     use crate::leader::{LeaderSession, Report};
 
-    /// A controller that still implements the methods of release 0.2.0.
-    struct Legacy;
+    struct Watcher;
 
     #[async_trait]
-    impl Controller for Legacy {
+    impl Controller for Watcher {
         fn name(&self) -> &'static str {
-            "legacy"
+            "watcher"
         }
 
         fn period(&self, _: &FleetState, _: u64) -> Duration {
@@ -103,23 +99,19 @@ mod tests {
             &[EventKind::NodeFound]
         }
 
-        fn wakes_on(&self) -> &'static [&'static str] {
-            &["node-lost"]
-        }
-
         async fn reconcile(&mut self, _: &LeaderSession) -> Report {
             Report::default()
         }
     }
 
     #[test]
-    fn controller_using_deprecated_wakes_on_method_is_still_triggered_by_events() {
+    fn controller_is_woken_only_by_its_trigger_events() {
         let mut triggers = EventTriggers::default();
-        triggers.subscribe(&Legacy);
+        triggers.subscribe(&Watcher);
         let matches = |kind: &str| {
             let event = FleetEvent { kind: kind.to_owned(), ..FleetEvent::default() };
             triggers.triggers[0].matches(&event)
         };
-        assert_eq!(["node-lost", "node-found", "pool-held"].map(matches), [true, true, false]);
+        assert_eq!(["node-found", "pool-held"].map(matches), [true, false]);
     }
 }

@@ -20,8 +20,6 @@ mod runner;
 mod session;
 mod watchdog;
 
-#[allow(deprecated, reason = "released names")]
-pub use self::leader_session::{Doubt, Tenure};
 #[doc(hidden)]
 pub use self::watchdog::{Stall, Watchdog};
 pub use self::{

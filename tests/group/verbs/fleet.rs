@@ -102,12 +102,10 @@ async fn quarantine(cli: &Cli<'_>, group: &Group) {
     let line = format!("gpu forgive {gpu} --reason reseated");
     cli.removes(&line, "gpu list", json!([{"uuid": gpu}])).await;
     let nodes = cli.output("list --pool a --status active").await;
-    for (index, verb) in ["reset-secret", "reset"].into_iter().enumerate() {
-        let id = text(&nodes, &format!("/{index}/node_id"));
-        let (line, probe) = (format!("node {verb} {id}"), format!("events --subject node/{id}"));
-        let output = cli.causes(&line, &probe, json!([{"kind": "node-secret-reset"}])).await;
-        assert_eq!(output, json!({"node_id": id}));
-    }
+    let id = text(&nodes, "/0/node_id");
+    let (line, probe) = (format!("node reset-secret {id}"), format!("events --subject node/{id}"));
+    let output = cli.causes(&line, &probe, json!([{"kind": "node-secret-reset"}])).await;
+    assert_eq!(output, json!({"node_id": id}));
 }
 
 async fn pools(cli: &Cli<'_>, group: &Group) {
@@ -148,8 +146,7 @@ async fn reports(cli: &Cli<'_>) {
     cli.shows("top --once", json!("jobs")).await;
     cli.shows("cost", json!({"costs": [{"name": "jobs", "machines": 1}]})).await;
     let drivers = json!([{"component": "driver", "share": "all"}]);
-    let versions = cli.shows("versions --pool jobs", drivers.clone()).await;
-    assert_eq!(cli.shows("drift --pool jobs", drivers).await, versions);
+    cli.shows("versions --pool jobs", drivers).await;
     cli.shows("agent check --fake-gpus 2 --expect driver=*", json!({"status": "ok"})).await;
     let paused = json!([{"kind": "pool-paused", "subject": "pool/a"}]);
     cli.shows("events --kind pool-paused", paused.clone()).await;
