@@ -112,7 +112,7 @@ class Site:
     def check_machines(self) -> None:
         """Waits for a new heartbeat of each node, and checks that nothing has happened to the nodes and their jobs."""
         def heartbeats() -> dict[str, str]:
-            return {node["node_id"]: node["last_heartbeat"] for node in self.query("list")}
+            return {node["node_id"]: node["last_heartbeat"] or "" for node in self.query("list")}
 
         before = heartbeats()
         self.wait("heartbeats", lambda: all(heartbeats()[machine] > before[machine] for machine in MACHINES))
