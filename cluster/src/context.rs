@@ -274,6 +274,19 @@ impl Context {
             .collect()
     }
 
+    /// Returns whether the peer port has no TLS and the group no other member. Every caller is then
+    /// a stranger, such as another user of this machine.
+    pub(crate) fn expects_no_peers(&self) -> bool {
+        if self.config.tls.is_some() {
+            return false;
+        }
+        let (Some(running), Some(stored)) = (self.running(), self.committed_membership()) else {
+            return false;
+        };
+        stored.nodes().map(|(id, _)| *id).eq([running.identity.replica_id])
+            && self.others().is_empty()
+    }
+
     /// Builds the envelope (sender and recipient IDs) for a message to replica `to`, whose store ID
     /// is `store_id`.
     pub(crate) fn envelope(&self, to: u64, store_id: &str) -> peer::Envelope {
@@ -305,11 +318,15 @@ impl Context {
             membership_index: membership
                 .and_then(|stored| stored.log_id().map(|log_id| log_id.index)),
         };
-        check.admit(envelope, |id| {
+        let sender = check.admit(envelope, |id| {
             membership
                 .and_then(|membership| membership.get_node(&id))
                 .map(|info| info.store_id.as_str())
-        })
+        })?;
+        if self.expects_no_peers() {
+            return Err(refuse("this replica is its group's only member".to_owned()));
+        }
+        Ok(sender)
     }
 }
 

@@ -48,6 +48,12 @@ impl Credential {
             let unusable = |source| AgentError::StateDir { path: folder.to_owned(), source };
             let files = SecretFiles::new(folder);
             let (secret, is_accepted) = files.read_or_make().map_err(unusable)?;
+            match credential.base.check_takes_tokens() {
+                Ok(()) => {}
+                Err(error) if is_accepted => return Err(AgentError::Client(error)),
+                // This agent has no token, so its group requires none and accepts no secret.
+                Err(_) => return Ok(credential),
+            }
             let current = credential.with_secret(secret, is_accepted).map_err(unusable)?;
             credential.node_secret = Some(SecretState { files, current: Mutex::new(current) });
         }

@@ -19,6 +19,9 @@ pub enum AgentError {
         /// The error that the control plane returned.
         source: CallError,
     },
+    /// The node secret cannot be sent to the replicas.
+    #[error(transparent)]
+    Client(navarch_client::ClientError),
     /// The state directory cannot be read or written.
     #[error(
         "cannot store command history and health events in {path}: {source}; set --state-dir to \

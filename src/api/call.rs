@@ -151,7 +151,9 @@ impl Api {
     /// Returns one warning for each insecure setting and each token or certificate that expires
     /// soon.
     pub(super) fn security_warnings(&self) -> Vec<String> {
-        let settings = self.auth.settings.get().cloned().unwrap_or_default();
+        let mut settings = self.auth.settings.get().cloned().unwrap_or_default();
+        // A group's only replica accepts no call from a peer.
+        settings.peers_in_the_clear &= self.replica().status().replicas.len() > 1;
         let now = self.store.log_time();
         let wall = Duration::from_millis(self.clock().wall_ms());
         let own = warnings(&settings, &self.store.view().fleet, now, wall);

@@ -48,6 +48,7 @@ mod unpriced;
 
 #[doc(hidden)]
 pub use self::{
+    agent::command_parameters::check_command_parameters,
     auth::principal::is_node_secret,
     call::ProviderSource,
     endpoints::openapi::{openapi, openapi_route},
@@ -55,16 +56,14 @@ pub use self::{
 };
 pub use self::{
     auth::{
-        authorizer::{TokenAuthorizer, Tokens},
+        authorizer::{TokenAuthorizer, Tokens, is_agent_method},
+        remote_callers::{LocalOnly, for_api_callers},
         warnings::{CertificateProblems, SecuritySettings},
     },
     call::{Api, ApiParts, ControllerReports},
     dispatch::{dispatcher::Dispatcher, relay::RelayedCalls},
     endpoints::{
-        agent_binary::program,
-        event_stream::event_stream,
-        probes::{probes, probes_behind},
-        services::services,
+        agent_binary::program, event_stream::event_stream, probes::probes, services::services,
     },
     other_replicas::ReplicaAddresses,
     ui::ui,

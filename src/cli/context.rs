@@ -1,4 +1,4 @@
-use std::{fs, path::Path};
+use std::{env, fs, path::Path};
 
 use clap::Subcommand;
 use navarch_host::FileLimit;
@@ -9,6 +9,7 @@ use super::{
     failure::Failure,
     invocation::Invocation,
     output::{Cell, Column, Format, render},
+    target::{CONTEXT_VARIABLE, SERVER_VARIABLE},
 };
 
 const KEY: &str = "current_context";
@@ -36,6 +37,14 @@ impl ContextCommand {
             Self::Use { name } => {
                 file.select(Some(&name))?;
                 write_current(&path, &name)?;
+                for variable in [SERVER_VARIABLE, CONTEXT_VARIABLE] {
+                    if let Ok(value) = env::var(variable) {
+                        super::output::message(&format!(
+                            "warning: {variable}={value} overrides the current context in this \
+                             shell; unset it, or pass --context {name}"
+                        ));
+                    }
+                }
                 let text = format!("switched to context {name}");
                 invocation.printer.result(&text, &name, &json!({ KEY: name }))
             }

@@ -10,10 +10,11 @@ use serde::Deserialize;
 use super::{
     failure::Failure,
     output::{Format, message},
+    target::is_same_group,
 };
 
 /// Default values for the global flags, read from `$XDG_CONFIG_HOME/navarch/context.yaml` or else
-/// `~/.config/navarch/context.yaml`. Flags and environment variables take precedence.
+/// `~/.config/navarch/context.yaml`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct ContextFile {
@@ -101,9 +102,12 @@ impl ContextFile {
                 false => format!("available contexts: {}", names.join(", ")),
             }));
         };
+        // A top-level token beside a top-level server belongs to that group.
+        let servers = self.server.as_deref().zip(context.server.as_deref());
+        let may_inherit = servers.is_none_or(|(top, own)| is_same_group(top, own));
         // If a context sets `token_env` or `token_file`, it inherits neither from the top level.
         let (token_env, token_file) = match (context.token_env, context.token_file) {
-            (None, None) => (self.token_env, self.token_file),
+            (None, None) if may_inherit => (self.token_env, self.token_file),
             own => own,
         };
         Ok(Self {

@@ -66,6 +66,7 @@ mod signals;
 mod sim;
 mod status;
 mod support_bundle;
+mod target;
 pub mod telemetry;
 mod time;
 mod topology;
@@ -134,6 +135,7 @@ fn run_arguments(arguments: &[OsString]) -> ExitCode {
             return ExitCode::from(u8::try_from(code).unwrap_or(1));
         }
     };
+    let global = global.without_group_variables(&matches);
     let result = prepare(&global, &command).and_then(|(settings, runtime)| {
         let result = runtime.block_on(run(settings, command, global.output, &matches));
         // Shut down the async runtime without waiting for its threads, because one may be blocked
@@ -161,11 +163,14 @@ fn prepare(global: &GlobalArguments, command: &Command) -> Result<(Settings, Run
     if command.serves() {
         telemetry::write_in_background(global.log_format);
     }
-    let file = match command.offline() {
-        true => ContextFile::default(),
-        false => ContextFile::load()?.select(global.context.as_deref())?,
+    let mut settings = if command.offline() {
+        let flags = GlobalArguments { context: None, ..global.clone() };
+        let variable =
+            |name: &str| env::var(name).ok().filter(|_| name != target::CONTEXT_VARIABLE);
+        Settings::resolve(&flags, &ContextFile::default(), &variable)?
+    } else {
+        Settings::resolve(global, &ContextFile::load()?, &|name| env::var(name).ok())?
     };
-    let mut settings = Settings::resolve(global, file, |name| env::var(name).ok())?;
     if settings.token.is_none() && !command.offline() && !matches!(command, Command::Login(_)) {
         settings.token = access::login::saved::read(&settings.endpoints);
     }

@@ -1,7 +1,7 @@
 use std::path::PathBuf;
 
 use clap::Args;
-use navarch_server::{Options, Server};
+use navarch_server::{Options, Server, ServerError};
 use rustix::{fs::Mode, process::umask};
 
 use super::{
@@ -47,7 +47,10 @@ impl ServerArguments {
         self.parent.watch(&stop, invocation)?;
         options.data_dir = self.data_dir;
         options.bootstrap = self.bootstrap;
-        let failed = |error| Failure::refused(format!("this replica cannot continue: {error}"));
+        let failed = |error| match error {
+            ServerError::Access(_) => Failure::usage(format!("this replica cannot start: {error}")),
+            _ => Failure::refused(format!("this replica cannot continue: {error}")),
+        };
         let starting = signals::limit_start(&stop, invocation);
         let server = Server::start(options).await.map_err(failed)?;
         drop(starting);

@@ -3,7 +3,7 @@ use std::{
     time::Duration,
 };
 
-use clap::Args;
+use clap::{ArgMatches, Args, parser::ValueSource};
 use navarch_host::FileLimit;
 use secrecy::SecretString;
 
@@ -12,17 +12,12 @@ use super::{
     duration,
     failure::Failure,
     output::{Format, FormatChoice},
+    target::Target,
 };
 use crate::telemetry::LogFormat;
 
-/// Default replica address.
-const DEFAULT_SERVER: &str = "localhost:50051";
-
 /// Default request timeout.
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// Environment variable that contains the client token.
-const TOKEN_VARIABLE: &str = "NAVARCH_AUTH_TOKEN";
 
 /// Flags accepted by every command.
 #[derive(Clone, Debug, Default, Args)]
@@ -31,7 +26,7 @@ pub(crate) struct GlobalArguments {
     /// Comma-separated addresses of the replicas to connect to [default: localhost:50051]
     #[arg(short, long, global = true, env = "NAVARCH_SERVER", value_name = "HOST:PORT,...")]
     pub(crate) server: Option<String>,
-    /// Context to use from the context file [default: current_context]
+    /// Context to use from the context file; the flag overrides NAVARCH_SERVER and its token [default: current_context]
     #[arg(long, global = true, env = "NAVARCH_CONTEXT", value_name = "NAME")]
     pub(crate) context: Option<String>,
     /// Output format [default: table]
@@ -78,43 +73,49 @@ pub(crate) struct Settings {
     pub(crate) ca_file: Option<PathBuf>,
 }
 
+impl GlobalArguments {
+    /// Removes the values that select a group if they come from the environment, because they rank
+    /// below a context that a flag names.
+    pub(crate) fn without_group_variables(mut self, matches: &ArgMatches) -> Self {
+        let is_variable = |id| matches.value_source(id) == Some(ValueSource::EnvVariable);
+        self.server.take_if(|_| is_variable("server"));
+        self.context.take_if(|_| is_variable("context"));
+        self.ca_file.take_if(|_| is_variable("ca_file"));
+        self.token_file.take_if(|_| is_variable("token_file"));
+        self
+    }
+}
+
 impl Settings {
-    /// Merges the settings. Flags override the environment, which overrides the context file.
-    /// `variable` reads an environment variable.
+    /// Merges the settings. Flags override the environment, which overrides the context file, but
+    /// a token goes only to its own group. `arguments` has the flags that select a group without
+    /// their variables, which `variable` reads.
     pub(crate) fn resolve(
         arguments: &GlobalArguments,
-        file: ContextFile,
-        variable: impl Fn(&str) -> Option<String>,
+        file: &ContextFile,
+        variable: &dyn Fn(&str) -> Option<String>,
     ) -> Result<Self, Failure> {
-        let server = arguments.server.clone().or(file.server);
-        let server = server.unwrap_or_else(|| DEFAULT_SERVER.to_owned());
-        let token = arguments.token_file.as_deref().map(read_token).transpose()?;
-        let token = token.or_else(|| variable(TOKEN_VARIABLE).filter(|token| !token.is_empty()));
-        let token = match (token, &file.token_env) {
-            (Some(token), _) => Some(token),
-            (None, Some(name)) => Some(variable(name).ok_or_else(|| {
-                Failure::usage(format!(
-                    "the context file reads the token from the environment variable {name}, \
-                     which is not set"
-                ))
-                .help(format!("set {name} or {TOKEN_VARIABLE}"))
-            })?),
-            (None, None) => file.token_file.as_deref().map(read_token).transpose()?,
+        let target = Target::select(arguments, file, variable)?;
+        let token = match &arguments.token_file {
+            Some(path) => Some(read_token(path)?),
+            None => target.token(variable)?,
         };
+        let ca_file = arguments.ca_file.clone().or_else(|| target.ca_file(variable));
+        let file = &target.context;
         let from_file = file.timeout.as_deref().map(duration::parse_positive).transpose();
         let from_file = from_file.map_err(|reason| {
             Failure::usage(format!("the context file's timeout is invalid: {reason}"))
         })?;
         let timeout = arguments.timeout.or(from_file);
         Ok(Self {
-            endpoints: split(&server),
-            server_given: arguments.server.is_some(),
+            endpoints: split(&target.server),
+            server_given: target.is_server_given,
             token: token.map(SecretString::from),
             output: arguments.output.map(Format::from).or(file.output).unwrap_or_default(),
             timeout: timeout.unwrap_or(DEFAULT_TIMEOUT),
             timeout_given: timeout.is_some(),
-            insecure: arguments.insecure || file.insecure == Some(true),
-            ca_file: arguments.ca_file.clone().or(file.ca_file),
+            insecure: arguments.insecure || target.is_insecure(),
+            ca_file,
         })
     }
 }
@@ -155,14 +156,14 @@ mod tests {
     fn settings_precedence_is_flag_then_environment_then_file_then_default() {
         let none = |_: &str| None;
         let bare =
-            Settings::resolve(&GlobalArguments::default(), ContextFile::default(), none).unwrap();
+            Settings::resolve(&GlobalArguments::default(), &ContextFile::default(), &none).unwrap();
         assert_eq!(bare.endpoints, ["localhost:50051"]);
         assert_eq!((bare.timeout, bare.timeout_given), (Duration::from_secs(30), false));
         assert_eq!(bare.output, Format::Table);
         assert!(bare.token.is_none());
 
         let variable = |name: &str| (name == "FILE_TOKEN").then(|| "from-file".to_owned());
-        let filed = Settings::resolve(&GlobalArguments::default(), file(), variable).unwrap();
+        let filed = Settings::resolve(&GlobalArguments::default(), &file(), &variable).unwrap();
         assert_eq!((&*filed.endpoints, filed.server_given), (&["file:1".to_owned()][..], false));
         assert_eq!((filed.timeout, filed.timeout_given), (Duration::from_secs(7), true));
         assert_eq!(filed.output, Format::Yaml);
@@ -173,7 +174,8 @@ mod tests {
             output: Some(FormatChoice::Json),
             ..GlobalArguments::default()
         };
-        let flagged = Settings::resolve(&arguments, file(), |name| Some(name.to_owned())).unwrap();
+        let variable = |name: &str| name.ends_with("TOKEN").then(|| name.to_owned());
+        let flagged = Settings::resolve(&arguments, &file(), &variable).unwrap();
         assert_eq!(flagged.endpoints, ["a:1", "b:2"]);
         assert!(flagged.server_given);
         assert_eq!(flagged.output, Format::Json);
@@ -182,7 +184,8 @@ mod tests {
 
     #[test]
     fn unset_token_variable_is_an_error_that_names_the_variable() {
-        let failure = Settings::resolve(&GlobalArguments::default(), file(), |_| None).unwrap_err();
+        let failure =
+            Settings::resolve(&GlobalArguments::default(), &file(), &|_| None).unwrap_err();
         assert!(failure.to_string().contains("FILE_TOKEN"), "{failure}");
     }
 }

@@ -1,4 +1,4 @@
-use std::sync::Arc;
+use std::{net::IpAddr, sync::Arc};
 
 use http::{Uri, uri::Authority, uri::Scheme};
 
@@ -14,6 +14,8 @@ pub(super) struct Address {
     pub(super) name: Arc<str>,
     pub(super) authority: Authority,
     pub(super) tls: bool,
+    /// Whether a token may be sent here: with TLS, on loopback, or because of an explicit `http://`.
+    pub(super) takes_tokens: bool,
 }
 
 impl Address {
@@ -54,7 +56,8 @@ impl Address {
         let name = format!("{}:{port}", authority.host().to_lowercase());
         let authority =
             Authority::try_from(name.as_str()).map_err(|error| wrong(error.to_string()))?;
-        Ok(Self { name: name.into(), authority, tls })
+        let takes_tokens = tls || uri.scheme().is_some() || is_loopback(authority.host());
+        Ok(Self { name: name.into(), authority, tls, takes_tokens })
     }
 
     /// Returns the host without IPv6 brackets, as needed for DNS lookups and certificate checks.
@@ -71,14 +74,27 @@ impl Address {
         }
         match (self.name.rsplit_once(':'), other.rsplit_once(':')) {
             (Some((mine, port)), Some((theirs, other_port))) => {
-                port == other_port && is_loopback(mine) && is_loopback(theirs)
+                port == other_port && is_localhost(mine) && is_localhost(theirs)
             }
             _ => false,
         }
     }
 }
 
+/// Returns whether two endpoints are valid and name the same replica.
+pub fn is_same_endpoint(left: &str, right: &str) -> bool {
+    match (Address::parse(left, false), Address::parse(right, false)) {
+        (Ok(left), Ok(right)) => left.matches(&right.name),
+        _ => false,
+    }
+}
+
 fn is_loopback(host: &str) -> bool {
+    let address = host.trim_matches(['[', ']']).parse::<IpAddr>();
+    is_localhost(host) || address.is_ok_and(|ip| ip.is_loopback() || ip.is_unspecified())
+}
+
+fn is_localhost(host: &str) -> bool {
     host.eq_ignore_ascii_case("localhost") || host == "127.0.0.1" || host == "[::1]"
 }
 
@@ -103,6 +119,23 @@ mod tests {
     ) {
         let address = Address::parse(given, tls_by_default).unwrap();
         assert_eq!((&*address.name, address.tls), (name, tls));
+    }
+
+    #[rstest]
+    #[case("10.0.0.1:1", false, false)]
+    #[case("localhost.example", false, false)]
+    #[case("10.0.0.1:1", true, true)]
+    #[case("http://10.0.0.1:1", false, true)]
+    #[case("https://a", false, true)]
+    #[case("localhost", false, true)]
+    #[case("127.0.0.2:1", false, true)]
+    #[case("[::1]:1", false, true)]
+    fn token_leaves_the_machine_unencrypted_only_for_an_explicit_http_url(
+        #[case] given: &str,
+        #[case] has_ca_file: bool,
+        #[case] takes_tokens: bool,
+    ) {
+        assert_eq!(Address::parse(given, has_ca_file).unwrap().takes_tokens, takes_tokens);
     }
 
     #[rstest]

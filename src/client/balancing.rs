@@ -61,7 +61,8 @@ impl Client {
             Some(address) => Some(tls::ClientTls::new(&options, &address.name)?),
             None => None,
         };
-        let authorization = options.token.as_ref().map(metadata::bearer).transpose()?;
+        let exposed = addresses.iter().find(|address| !address.takes_tokens);
+        let exposed = exposed.map(|address| Arc::clone(&address.name));
         let names: Vec<_> = addresses.iter().map(|address| &*address.name).collect();
         let endpoints = names.join(",");
         let (now, cooldown) = (options.clock.now(), options.balance.failure_cooldown());
@@ -84,17 +85,33 @@ impl Client {
             unreachable_after: options.unreachable_after,
             latest_restore: LatestRestore::default(),
             endpoints,
+            exposed,
         };
-        Ok(Self { inner: Arc::new(inner), authorization })
+        let client = Self { inner: Arc::new(inner), authorization: None };
+        match &options.token {
+            Some(token) => client.with_token(token),
+            None => Ok(client),
+        }
     }
 
     /// Returns a client that shares this client's connections but uses another token.
     ///
     /// # Errors
-    /// Fails if the token is not a valid header value.
+    /// Fails if the token is not a valid header value, or would leave this machine unencrypted
+    /// although its endpoint has no `http://`.
     pub fn with_token(&self, token: &SecretString) -> Result<Self, ClientError> {
+        self.check_takes_tokens()?;
         let authorization = Some(metadata::bearer(token)?);
         Ok(Self { inner: Arc::clone(&self.inner), authorization })
+    }
+
+    /// Checks that every endpoint has TLS, is on loopback, or is written with `http://`.
+    #[doc(hidden)]
+    pub fn check_takes_tokens(&self) -> Result<(), ClientError> {
+        match &self.inner.exposed {
+            Some(endpoint) => Err(ClientError::Plaintext { endpoint: Arc::clone(endpoint) }),
+            None => Ok(()),
+        }
     }
 
     /// Calls a unary method: `client.call::<rpc::GetNode>(request, &CallOptions::default())`. A

@@ -36,6 +36,15 @@ pub enum ClientError {
          NAVARCH_AUTH_TOKEN for line breaks"
     )]
     BadToken,
+    /// A token would travel unencrypted to an endpoint that does not ask for that.
+    #[error(
+        "the token would be sent unencrypted to {endpoint}; write https://{endpoint} if the \
+         replica has TLS, or http://{endpoint} to accept that"
+    )]
+    Plaintext {
+        /// The endpoint without a scheme.
+        endpoint: Arc<str>,
+    },
     /// The CA file cannot be read or parsed.
     #[error("cannot read certificates from {path}: {problem}; set --ca-file to a PEM file")]
     CaFile {

@@ -37,6 +37,7 @@ mod shared;
 mod slot;
 mod tls;
 
+pub use address::is_same_endpoint;
 pub use answer::Answer;
 #[doc(hidden)]
 pub use backoff::{Backoff, MinDelay};

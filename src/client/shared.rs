@@ -10,4 +10,6 @@ pub(super) struct Inner {
     pub(super) latest_restore: LatestRestore,
     /// The comma-separated list of replicas, for error messages.
     pub(super) endpoints: String,
+    /// The first replica to which no token may be sent.
+    pub(super) exposed: Option<Arc<str>>,
 }

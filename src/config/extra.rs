@@ -23,7 +23,7 @@ use crate::{
 pub struct ExtraConfig {
     /// The settings for scheduled snapshots, if they are configured.
     pub backup: Option<BackupConfig>,
-    /// The requests that the replica serves without a token.
+    /// The callers that the replica admits, and where secrets may travel unencrypted.
     pub access: AccessConfig,
     /// The path in `cluster.join_key`.
     pub join_key: Option<PathBuf>,
@@ -75,13 +75,9 @@ impl ExtraConfig {
     /// Adds the settings of `other`. Of two rules for access, the stricter one applies.
     #[must_use]
     pub fn or(self, other: Self) -> Self {
-        let access = AccessConfig {
-            require_token: self.access.require_token || other.access.require_token,
-            metrics: self.access.metrics.max(other.access.metrics),
-        };
         let has_secrets = self.secrets != SecretRules::default();
         Self {
-            access,
+            access: self.access.or(other.access),
             backup: self.backup.or(other.backup),
             join_key: self.join_key.or(other.join_key),
             auto_rejoin: self.auto_rejoin || other.auto_rejoin,

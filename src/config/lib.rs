@@ -76,9 +76,12 @@ pub use self::{
     schema::json_schema,
 };
 #[doc(hidden)]
-pub use access::MetricsAccess;
-#[doc(hidden)]
 pub use access::secrets::{NAVARCH_TOKENS, SecretRules};
+#[doc(hidden)]
+pub use access::{
+    AccessConfig, MetricsAccess,
+    redaction::{HIDDEN, is_literal_secret, names_secret, redacted_url},
+};
 #[doc(hidden)]
 pub use alert::template::AlertTemplate;
 #[doc(hidden)]

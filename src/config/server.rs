@@ -110,16 +110,26 @@ keys! {
         breaker: BREAKER.nested() => settings;
         /// Local. Scheduled backups.
         backup: BACKUP.optional().local() => backup;
-        /// Local. Whether requests need a token even without `NAVARCH_AUTH_TOKEN`. Default:
-        /// `false`.
-        require_token: flag().key().local() => access.require_token;
+        /// Local, or `NAVARCH_REQUIRE_TOKEN`. With `true`, requests need a token even without
+        /// `NAVARCH_AUTH_TOKEN`. With `false` and without that variable, every caller is an admin.
+        /// Default: without that variable, only this machine may call.
+        require_token: flag().optional().local() => access.require_token;
+        /// Local, or `NAVARCH_ALLOW_PLAINTEXT_CLIENTS`. Whether other machines may send tokens to
+        /// a port without `tls`. Default: `false`.
+        allow_plaintext_clients: flag().key().local() => access.allow_plaintext_clients;
+        /// Local, or `NAVARCH_ALLOW_PLAINTEXT_OUTBOUND`. Whether Slurm's token and other secrets
+        /// may be sent to `http://` URLs outside loopback. Default: `false`.
+        allow_plaintext_outbound: flag().key().local() => access.allow_plaintext_outbound;
+        /// Local, or `NAVARCH_ALLOW_STATELESS_NODES`. Whether a join credential or the shared
+        /// agent token may replace the secret of a silent node. Default: `false`.
+        allow_stateless_nodes: flag().key().local() => access.allow_stateless_nodes;
         /// With `refuse`, `NAVARCH_AGENT_TOKEN` is rejected, so each node needs its own credential.
         /// Default: `accept`.
         shared_agent_token: switch("accept", "refuse") => settings.shared_agent_token_refused;
-        /// Local. Access to `/metrics`: `anonymous` omits series that name nodes, and `token`
-        /// requires read access to the whole fleet. Default: `open`.
-        metrics: Key::new("open,anonymous,token").read(access::read_metrics).local()
-            => access.metrics;
+        /// Local, or `NAVARCH_METRICS`. Who may read `/metrics`: with `token`, those who may read
+        /// the whole fleet; with `open`, everyone; with `anonymous`, everyone, without the series
+        /// that name nodes. Default: `token`.
+        metrics: access::metrics_access().optional().local() => access.metrics;
         /// Local. The URLs that each environment variable may be sent to. Default: any URL, except
         /// for Navarch's tokens.
         secrets: Key::new("map of list of text").read(secrets::read).local() => secrets;

@@ -50,7 +50,7 @@ fn fuzz_json_converts_to_valid_protobuf_or_is_rejected() {
     seeds.into_iter().fold(Target::text("json", &WORDS).cases(1_000), Target::seed).check(|body| {
         for request in &requests {
             let mut out = BytesMut::new();
-            match json::to_protobuf(body, request, &mut out) {
+            match json::to_protobuf(body, request, json::Unknown::Skip, &mut out) {
                 Ok(()) => assert!(json::is_protobuf(out.freeze(), request), "{}", request.name()),
                 Err(status) => assert_eq!(status.code(), tonic::Code::InvalidArgument, "{status}"),
             }
@@ -68,7 +68,8 @@ fn fuzz_protobuf_converts_to_json_or_is_rejected() {
     ] {
         for request in &requests {
             let mut out = BytesMut::new();
-            if json::to_protobuf(text.as_bytes(), request, &mut out).is_ok() {
+            if json::to_protobuf(text.as_bytes(), request, json::Unknown::Refuse, &mut out).is_ok()
+            {
                 target = target.seed(out.to_vec());
             }
         }

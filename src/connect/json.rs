@@ -1,14 +1,25 @@
-use std::str;
+use std::{fmt::Display, slice, str};
 
 use bytes::{BufMut as _, Bytes, BytesMut};
-use navarch_util::escape_unprintable;
+use navarch_util::{abridged, escape_unprintable};
 use prost::Message as _;
-use prost_reflect::{DeserializeOptions, DynamicMessage, MessageDescriptor, SerializeOptions};
+use prost_reflect::{
+    DeserializeOptions, DynamicMessage, Kind, MessageDescriptor, SerializeOptions, Value,
+};
 use tonic::Status;
 
-/// Unknown fields and enum names are skipped, as connect-go and connect-es do, so that a newer
-/// client can call an older replica.
-const REQUEST: DeserializeOptions = DeserializeOptions::new().deny_unknown_fields(false);
+/// What happens to the unknown fields and enum values of a JSON request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Unknown {
+    /// The request is refused, because the field may be a safeguard or a filter. This is the
+    /// default of "ProtoJSON Format" in the Protocol Buffers documentation.
+    Refuse,
+    /// They are skipped, so that a newer client can call an older replica.
+    Skip,
+}
+
+/// The longest quotation of the parser's error, which contains the caller's text.
+const MAX_ERROR_BYTES: usize = 300;
 
 /// Responses use `lowerCamelCase` names, write 64-bit integers as strings, and omit default values.
 const RESPONSE: SerializeOptions = SerializeOptions::new();
@@ -17,6 +28,7 @@ const RESPONSE: SerializeOptions = SerializeOptions::new();
 pub(super) fn to_protobuf(
     json: &[u8],
     descriptor: &MessageDescriptor,
+    unknown: Unknown,
     out: &mut BytesMut,
 ) -> Result<(), Status> {
     let name = descriptor.full_name();
@@ -31,16 +43,44 @@ pub(super) fn to_protobuf(
             error.valid_up_to()
         )));
     }
-    let invalid = |error: serde_json::Error| {
-        Status::invalid_argument(format!("the body is not a valid JSON object of {name}: {error}"))
+    let invalid = |error: &dyn Display| {
+        let error = error.to_string();
+        Status::invalid_argument(format!(
+            "the body is not a valid JSON object of {name}: {}; /openapi.json lists its fields \
+             and values",
+            abridged(&error, MAX_ERROR_BYTES)
+        ))
     };
+    let options = DeserializeOptions::new().deny_unknown_fields(unknown == Unknown::Refuse);
     let mut source = serde_json::Deserializer::from_slice(json);
     let message =
-        DynamicMessage::deserialize_with_options(descriptor.clone(), &mut source, &REQUEST)
-            .map_err(invalid)?;
-    source.end().map_err(invalid)?;
+        DynamicMessage::deserialize_with_options(descriptor.clone(), &mut source, &options)
+            .map_err(|error| invalid(&error))?;
+    source.end().map_err(|error| invalid(&error))?;
+    if unknown == Unknown::Refuse {
+        check_enum_numbers(&message).map_err(|error| invalid(&error))?;
+    }
     out.reserve(message.encoded_len());
     message.encode(out).map_err(|error| Status::internal(format!("cannot encode {name}: {error}")))
+}
+
+/// Checks the enum values that a request gives as numbers, which the parser accepts unseen.
+fn check_enum_numbers(message: &DynamicMessage) -> Result<(), String> {
+    for (field, value) in message.fields() {
+        let items = value.as_list().unwrap_or(slice::from_ref(value));
+        for item in items {
+            match (item, field.kind()) {
+                (Value::Message(inner), _) => check_enum_numbers(inner)?,
+                (Value::EnumNumber(number), Kind::Enum(values))
+                    if values.get_value(*number).is_none() =>
+                {
+                    return Err(format!("unrecognized value {number} of '{}'", field.json_name()));
+                }
+                _ => {}
+            }
+        }
+    }
+    Ok(())
 }
 
 /// Converts a protobuf response to JSON.
@@ -85,7 +125,7 @@ mod tests {
 
     fn heartbeat(json: &[u8]) -> Result<api::HeartbeatRequest, Status> {
         let mut out = BytesMut::new();
-        to_protobuf(json, &descriptor("navarch.HeartbeatRequest"), &mut out)?;
+        to_protobuf(json, &descriptor("navarch.HeartbeatRequest"), Unknown::Skip, &mut out)?;
         Ok(api::HeartbeatRequest::decode(out.freeze()).unwrap())
     }
 
@@ -100,6 +140,25 @@ mod tests {
             let gpu = &request.metrics.unwrap().gpu_metrics[0];
             assert_eq!((gpu.gpu_index, gpu.memory_used), (1, 42), "{json}");
         }
+    }
+
+    #[test]
+    fn strict_json_request_is_refused_for_an_unknown_field_or_enum_value() {
+        let read = |name: &str, json: &str, unknown| {
+            to_protobuf(json.as_bytes(), &descriptor(name), unknown, &mut BytesMut::new())
+        };
+        for (name, json, named) in [
+            ("navarch.ScalePoolRequest", r#"{"name":"p","dryrun":true}"#, "dryrun"),
+            ("navarch.ListNodesRequest", r#"{"status":"NODE_STATUS_ACTIV"}"#, "NODE_STATUS_ACTIV"),
+            ("navarch.ListNodesRequest", r#"{"status":99}"#, "99 of 'status'"),
+            ("navarch.RegisterNodeRequest", r#"{"gpus":[{"indx":1}]}"#, "indx"),
+            ("navarch.ReportHealthRequest", r#"{"results":[{"status":99}]}"#, "99 of 'status'"),
+        ] {
+            let status = read(name, json, Unknown::Refuse).unwrap_err();
+            assert!(status.message().contains(named), "{status}");
+            assert!(read(name, json, Unknown::Skip).is_ok(), "{json}");
+        }
+        assert!(read("navarch.ListNodesRequest", r#"{"status":1}"#, Unknown::Refuse).is_ok());
     }
 
     #[test]

@@ -4,6 +4,8 @@ use prost_reflect::{DescriptorPool, MessageDescriptor, MethodDescriptor};
 use prost_types::method_options::IdempotencyLevel;
 use thiserror::Error;
 
+use super::json::Unknown;
+
 /// The methods that clients can call, by path.
 #[derive(Clone)]
 pub struct MethodTable {
@@ -18,9 +20,14 @@ pub(super) struct Method {
     pub(super) shape: Shape,
     /// Whether the method has no side effects and may therefore be called with GET.
     pub(super) safe: bool,
+    pub(super) unknown: Unknown,
+    pub(super) check_json: JsonCheck,
     pub(super) input: MessageDescriptor,
     pub(super) output: MessageDescriptor,
 }
+
+/// A further check of a request that was sent as JSON, given its protobuf encoding.
+type JsonCheck = fn(&[u8]) -> Result<(), tonic::Status>;
 
 /// The streaming mode of an RPC method.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,6 +84,24 @@ impl MethodTable {
         Ok(table)
     }
 
+    /// Lets the JSON requests of the methods whose paths `is_lenient` selects have unknown fields.
+    #[must_use]
+    pub fn skipping_unknown_fields(mut self, is_lenient: fn(&str) -> bool) -> Self {
+        for (_, method) in self.methods.iter_mut().filter(|(path, _)| is_lenient(path)) {
+            Arc::make_mut(method).unknown = Unknown::Skip;
+        }
+        self
+    }
+
+    /// Adds a check of the JSON requests of the method at `path`.
+    #[must_use]
+    pub fn checking_json(mut self, path: &str, check: JsonCheck) -> Self {
+        if let Some(method) = self.methods.get_mut(path) {
+            Arc::make_mut(method).check_json = check;
+        }
+        self
+    }
+
     pub(super) fn get(&self, path: &str) -> Option<&Arc<Method>> {
         self.methods.get(path)
     }
@@ -113,6 +138,8 @@ impl Method {
         Self {
             shape,
             safe: shape == Shape::Unary && level == Some(IdempotencyLevel::NoSideEffects),
+            unknown: Unknown::Refuse,
+            check_json: |_| Ok(()),
             input: method.input(),
             output: method.output(),
         }

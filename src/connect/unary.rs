@@ -36,6 +36,17 @@ pub(super) enum Source {
     Query(GetCall),
 }
 
+/// Refuses the query of a POST request, whose author expects it to have an effect.
+fn refuse_query(query: &str) -> Result<(), Status> {
+    if query.is_empty() {
+        return Ok(());
+    }
+    Err(Status::invalid_argument(format!(
+        "the URL has the query `{}`, but a POST request takes none; put its fields into the body",
+        navarch_util::excerpt(query)
+    )))
+}
+
 impl Core {
     /// Serves a unary Connect call.
     pub(super) async fn unary(
@@ -69,6 +80,9 @@ impl Core {
             Source::Body(body) => {
                 let body = self.guarded(body, Framing::Bare);
                 let held = body.collect(&mut buffer, head.expects_continue).await?;
+                if codec == Codec::Json && method.unknown == json::Unknown::Refuse {
+                    refuse_query(parts.uri.query().unwrap_or_default())?;
+                }
                 (head.coding, Some(held))
             }
             Source::Query(call) => {
@@ -102,6 +116,7 @@ impl Core {
         };
         let limit = self.limits.request_bytes;
         let input = method.input.clone();
+        let Method { unknown, check_json, .. } = *method;
         let convert = move || {
             let body = buffer.get(HEADER_BYTES..).unwrap_or_default();
             let mut plain = BytesMut::new();
@@ -115,7 +130,10 @@ impl Core {
             let mut out = frame::open(0);
             match codec {
                 Codec::Proto => out.extend_from_slice(body),
-                Codec::Json => json::to_protobuf(body, &input, &mut out)?,
+                Codec::Json => {
+                    json::to_protobuf(body, &input, unknown, &mut out)?;
+                    check_json(out.get(HEADER_BYTES..).unwrap_or_default())?;
+                }
             }
             frame::close(out, 0)
         };

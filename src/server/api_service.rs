@@ -1,7 +1,6 @@
 use std::sync::Arc;
 
 use navarch_api::{Api, CertificateProblems, Dispatcher};
-use navarch_config::MetricsAccess;
 use navarch_connect::{Bridge, BridgeParts, Limits, MethodTable};
 use tokio_util::sync::CancellationToken;
 
@@ -26,16 +25,19 @@ pub(super) fn build(
     ));
     let gate = auth::gate(api, options, certificate_problems);
     let events = navarch_api::event_stream(Arc::clone(api), Arc::clone(&gate))?;
-    let probes = match options.plugins.extra.access.metrics {
-        MetricsAccess::Token => navarch_api::probes_behind(Arc::clone(api), Arc::clone(&gate)),
-        MetricsAccess::Open | MetricsAccess::Anonymous => navarch_api::probes(Arc::clone(api)),
-    };
+    let metrics = options.plugins.extra.access.metrics.unwrap_or_default();
+    let probes = navarch_api::probes(Arc::clone(api), Arc::clone(&gate), metrics);
     let program = navarch_api::program(Arc::clone(&gate));
     let ui = navarch_api::ui(Arc::clone(api), Arc::clone(&gate), dispatcher.clone());
+    let guarded = navarch_api::for_api_callers(events.merge(program).merge(ui), Arc::clone(&gate));
+    // An agent may be newer than its replicas, and must still be able to report.
+    let methods = MethodTable::new(&[navarch_proto::DESCRIPTORS], &SERVICES)?
+        .skipping_unknown_fields(navarch_api::is_agent_method)
+        .checking_json(ISSUE_COMMAND, navarch_api::check_command_parameters);
     Ok(Bridge::new(BridgeParts {
-        methods: MethodTable::new(&[navarch_proto::DESCRIPTORS], &SERVICES)?,
+        methods,
         routes: dispatcher.into_routes(),
-        plain: probes.merge(events).merge(program).merge(ui).merge(navarch_api::openapi_route()),
+        plain: probes.merge(guarded).merge(navarch_api::openapi_route()),
         gate,
         limits: Limits::default(),
         clock: host.clock.clone(),
@@ -43,6 +45,8 @@ pub(super) fn build(
         stopping,
     }))
 }
+
+const ISSUE_COMMAND: &str = "/navarch.ControlPlaneService/IssueCommand";
 
 /// The services that Connect clients can call.
 const SERVICES: [&str; 3] =

@@ -5,11 +5,11 @@ use std::sync::Arc;
 use navarch_api::{
     Api, CertificateProblems, ReplicaAddresses, SecuritySettings, TokenAuthorizer, Tokens,
 };
-use navarch_config::{MetricsAccess, NAVARCH_TOKENS};
+use navarch_config::NAVARCH_TOKENS;
 use navarch_host::Environment;
 use secrecy::SecretString;
 
-use super::Options;
+use super::{Options, exposure};
 
 /// Builds the replica's authorizer, and records its security settings for status warnings.
 pub(super) fn gate(
@@ -18,12 +18,15 @@ pub(super) fn gate(
     certificate_problems: CertificateProblems,
 ) -> Arc<TokenAuthorizer> {
     let replica = &options.config.replica;
+    let access = options.plugins.extra.access;
+    let local_only = exposure::local_only(options);
     let replica_addresses =
         ReplicaAddresses::new(&replica.advertise_address, &replica.advertise_peer_address);
     let mut gate = TokenAuthorizer::new(Arc::clone(api), tokens())
         .with_replica_addresses(replica_addresses)
         .with_browser_hosts(&[&replica.external_address, &replica.advertise_address])
-        .requiring_tokens(options.plugins.extra.access.require_token)
+        .requiring_tokens(access.require_token == Some(true))
+        .with_local_only(local_only)
         .with_old_tokens(old_tokens())
         .with_join_key(super::delivery::join_key(options));
     if let Some((secret, replica)) = super::local_admin::token(options) {
@@ -40,12 +43,14 @@ pub(super) fn gate(
         .for_each(|(port, path)| certificate_problems.read_expiry(port, path));
     api.set_security_settings(SecuritySettings {
         open: gate.is_open(),
-        metrics_open: options.plugins.extra.access.metrics != MetricsAccess::Token,
-        metrics_anonymous: options.plugins.extra.access.metrics == MetricsAccess::Anonymous,
+        local_only,
+        clients_in_the_clear: replica.public_tls.is_none() && replica.listens_beyond_loopback(),
+        access,
+        secrets: options.plugins.extra.secrets.clone(),
         agents_share_token: tokens().agent.is_some(),
         peers_in_the_clear: replica.tls.is_none(),
         certificates: certificates.into_iter().flatten().collect(),
-        data_dir: options.data_dir.clone().unwrap_or_else(|| replica.data_dir.clone()),
+        data_dir: options.data_dir().to_owned(),
         certificate_problems,
     });
     Arc::new(gate)

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use navarch_cluster::Replica;
-use navarch_config::ReplicaConfig;
+use navarch_config::{Reach, ReplicaConfig, reach};
 use navarch_controllers::{AgentDelivery, SshAccess};
 use navarch_host::FileLimit;
 use navarch_provider::{join_key::JoinKey, user_data::GroupAddress};
@@ -17,7 +17,7 @@ pub(super) fn delivery(options: &Options, replica: &Replica) -> AgentDelivery {
     let servers = move || {
         let replicas = replica.status().replicas.into_iter();
         let addresses = replicas.map(|one| one.public_address);
-        addresses.filter(|address| !address.is_empty()).collect()
+        addresses.filter(|address| !address.is_empty()).map(with_scheme).collect()
     };
     let ca = private_ca(&options.config.replica).unwrap_or_default();
     let group = GroupAddress { servers: Arc::new(servers), ca: ca.into() };
@@ -30,6 +30,15 @@ pub(super) fn delivery(options: &Options, replica: &Replica) -> AgentDelivery {
     }
 }
 
+/// Adds `http://` to the address of a replica without TLS, because an agent otherwise sends it no
+/// credential. The address of a replica with TLS has a scheme.
+fn with_scheme(address: String) -> String {
+    if address.contains("://") || reach(&address) == Reach::Loopback {
+        return address;
+    }
+    format!("http://{address}")
+}
+
 /// Returns the key from which join credentials are derived. A single-replica group generates a
 /// key if none is configured. Larger groups need the same file on every replica.
 pub(super) fn join_key(options: &Options) -> Option<JoinKey> {
@@ -38,7 +47,7 @@ pub(super) fn join_key(options: &Options) -> Option<JoinKey> {
         Some(path) => path.clone(),
         None if replica.initial_replicas.len() > 1 => return None,
         None => {
-            let directory = options.data_dir.as_ref().unwrap_or(&replica.data_dir);
+            let directory = options.data_dir();
             let path = directory.join(navarch_provider::join_key::FILE);
             if !directory.is_dir() {
                 return None;

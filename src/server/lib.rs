@@ -11,6 +11,7 @@ mod connection_limit;
 mod controller_set;
 mod delivery;
 mod event_log;
+mod exposure;
 mod host;
 mod local_admin;
 mod metrics;
@@ -80,6 +81,9 @@ pub enum ServerError {
          operator; set both, or server.require_token"
     )]
     AgentTokenAlone,
+    /// The access settings are invalid, or would cut other machines off or expose a secret.
+    #[error("{0}")]
+    Access(String),
     /// The embedding application's plugins are invalid.
     #[error(transparent)]
     Plugins(#[from] PluginError),
@@ -135,11 +139,8 @@ impl Server {
         if let Some(warning) = Policy::complete(&mut options.config.fleet.policy_yaml)?.warning() {
             tracing::warn!("{warning}");
         }
-        let tokens = auth::tokens();
-        let access = options.plugins.extra.access;
-        if tokens.agent.is_some() && tokens.operator.is_none() && !access.require_token {
-            return Err(ServerError::AgentTokenAlone);
-        }
+        options.read_environment().map_err(ServerError::Access)?;
+        exposure::check_callers(&options)?;
         let autoscalers = options.plugins.autoscalers()?;
         options.plugins.metrics()?;
         backup::interval_override()?;
@@ -175,6 +176,13 @@ impl Server {
         config.limits.snapshot_every = every.unwrap_or(config.limits.snapshot_every);
         let replica = Replica::start(config, parts).await?;
         let store = FleetStore::new(Arc::new(replica.clone()), views, host.clock.clone());
+        exposure::record_callers(&options);
+        let stored = store.view().fleet.spec().cloned();
+        let fleet = stored.as_deref().unwrap_or(&options.config.fleet);
+        if let Err(error) = exposure::check_destinations(&options, fleet) {
+            replica.shutdown().await;
+            return Err(error);
+        }
         let listener = listener.with_limit(connection_limit::of_fleet(store.clone(), spare));
         let connections = listener.counts();
         let components = AssemblyParts {
@@ -226,10 +234,6 @@ fn listener_config(
 ) -> Result<ListenerConfig, TlsError> {
     let mut config = ListenerConfig::new(&replica.address);
     config.tls = certificates.public.as_ref().map(PublicCertificate::server_config).transpose()?;
-    if auth::tokens().operator.is_some() && replica.speaks_in_the_clear() {
-        let address = &replica.address;
-        tracing::warn!(%address, "tokens are sent unencrypted: set server.tls.cert and server.tls.key");
-    }
     Ok(config)
 }
 
@@ -391,7 +395,7 @@ impl Assembly {
 #[doc(hidden)]
 pub fn cluster_config(options: &Options) -> navarch_cluster::ReplicaConfig {
     let replica = &options.config.replica;
-    let data_dir = options.data_dir.clone().unwrap_or_else(|| replica.data_dir.clone());
+    let data_dir = options.data_dir().to_owned();
     let mut config =
         navarch_cluster::ReplicaConfig::new(&replica.name, data_dir, &replica.peer_address);
     config.advertised.clone_from(&replica.advertise_peer_address);

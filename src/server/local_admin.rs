@@ -20,7 +20,7 @@ const FILE: &str = "admin.token";
 /// `None` if there is no data directory or the write fails.
 pub(super) fn token(options: &Options) -> Option<(SecretString, String)> {
     let replica = &options.config.replica;
-    let directory = options.data_dir.as_ref().unwrap_or(&replica.data_dir);
+    let directory = options.data_dir();
     if !directory.is_dir() {
         return None;
     }

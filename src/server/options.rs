@@ -36,6 +36,20 @@ impl Options {
         Self { config, data_dir: None, bootstrap: false, plugins, host: None }
     }
 
+    /// Returns the data directory that the replica uses.
+    pub(super) fn data_dir(&self) -> &Path {
+        self.data_dir.as_ref().unwrap_or(&self.config.replica.data_dir)
+    }
+
+    /// Lets the environment override the access settings.
+    pub(super) fn read_environment(&mut self) -> Result<(), String> {
+        let extra = &mut self.plugins.extra;
+        extra.access = extra.access.with_environment(&|name| std::env::var(name).ok())?;
+        extra.secrets =
+            extra.secrets.clone().allowing_plaintext(extra.access.allow_plaintext_outbound);
+        Ok(())
+    }
+
     /// Reads the files that the configuration names, and collects its local settings in
     /// `plugins.extra`. A program may have replaced either `plugins` or `config.fleet`, so both
     /// carry them.

@@ -6,17 +6,27 @@ use navarch_host::Mutex;
 /// most.
 const RETRY_WITHIN_MS: u64 = 90_000;
 
-/// The nodes whose agent was recently refused because it has lost its secret. Such an agent is
-/// admitted once its node's heartbeats time out, so its machine needs no repair.
+/// The nodes whose agent was recently refused because it lacks the node's secret. A restart of the
+/// machine would not bring that secret back.
 #[derive(Debug, Default)]
 pub struct RefusedAgents(Mutex<BTreeMap<String, u64>>);
 
 impl RefusedAgents {
     /// Records that the agent of a registered node was rejected for lacking the node's secret.
     pub fn record(&self, node_id: &str, now_ms: u64) {
+        self.lock().insert(node_id.to_owned(), now_ms.saturating_add(RETRY_WITHIN_MS));
+    }
+
+    /// Forgets the refusals of a node that has a new secret.
+    pub fn forget(&self, node_id: &str) {
+        self.lock().remove(node_id);
+    }
+
+    /// Returns the nodes with a recent refusal, and forgets the others.
+    pub fn recent(&self, now_ms: u64) -> Vec<String> {
         let mut refused = self.lock();
         refused.retain(|_, until_ms| now_ms < *until_ms);
-        refused.insert(node_id.to_owned(), now_ms.saturating_add(RETRY_WITHIN_MS));
+        refused.keys().cloned().collect()
     }
 
     /// Returns whether the node's agent is about to register again.

@@ -18,6 +18,7 @@ use crate::heartbeat_timing::{interval_hint_ms, timeout_ms};
 pub struct RefusedConnections {
     counter: OnceLock<Box<dyn Fn() -> u64 + Send + Sync + RefUnwindSafe + UnwindSafe>>,
     deferrals: AtomicU64,
+    remote_agents: AtomicU64,
     elsewhere: AtomicU64,
     last: Mutex<Reading>,
 }
@@ -50,9 +51,20 @@ impl RefusedConnections {
         self.deferrals.load(Ordering::Relaxed)
     }
 
-    /// Returns how many connections and registrations this replica has turned away.
-    pub fn here(&self) -> u64 {
+    /// Counts the call of an agent that was refused because this replica serves only its own
+    /// machine.
+    pub fn record_remote_agent(&self) {
+        self.remote_agents.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Returns how many connections and registrations this replica has turned away for overload.
+    pub fn by_overload(&self) -> u64 {
         self.counter.get().map_or(0, |counter| counter()) + self.deferrals()
+    }
+
+    /// Returns how many clients this replica has turned away for any reason.
+    pub fn here(&self) -> u64 {
+        self.by_overload() + self.remote_agents.load(Ordering::Relaxed)
     }
 
     /// Sets the sum of [`RefusedConnections::here`] over the other replicas.
@@ -75,7 +87,16 @@ impl RefusedConnections {
 
     /// Returns the warning for operators while [`RefusedConnections::any_recent`] holds.
     pub fn warning(&self, fleet: &FleetState, now_ms: u64) -> Option<&'static str> {
-        self.any_recent(fleet, now_ms).then_some(
+        if !self.any_recent(fleet, now_ms) {
+            return None;
+        }
+        if self.remote_agents.load(Ordering::Relaxed) > 0 {
+            return Some(
+                "agents on other machines were refused, so lost-node detection is paused; the \
+                 replica serves only its own machine until it has tokens and server.tls",
+            );
+        }
+        Some(
             "a replica recently refused connections or deferred registrations, so lost-node detection \
              is paused; if this persists, give the replicas more CPU cores or raise their open file limit",
         )

@@ -51,6 +51,19 @@ impl Liveness {
         since_ms.saturating_add(self.timeout_of(fleet, node)) <= now_ms
     }
 
+    /// Returns whether the node's machine may still be sending heartbeats, which a new leader
+    /// assumes for one timeout.
+    #[doc(hidden)]
+    pub fn may_be_live(&self, fleet: &FleetState, node: &Node, now_ms: u64) -> bool {
+        if node.is_gone() {
+            return false;
+        }
+        if node.is_lost() {
+            return self.is_live(fleet.settings(), node.number, now_ms);
+        }
+        !self.has_timed_out(fleet, node, now_ms)
+    }
+
     /// Returns whether the node has sent a heartbeat, and its next one is overdue.
     #[doc(hidden)]
     pub fn is_silent(&self, fleet: &FleetState, node: &Node, now: LogTime) -> bool {

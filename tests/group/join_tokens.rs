@@ -33,7 +33,8 @@ pools:
         CloudApi::sections(folder).unwrap(),
         CloudApi::Http.provider()
     );
-    let server = ["heartbeat_interval: 1s", "autoscale_interval: 1s"].map(str::to_owned).to_vec();
+    let server = ["heartbeat_interval: 1s", "heartbeat_timeout: 5s", "autoscale_interval: 1s"];
+    let server = server.map(str::to_owned).to_vec();
     let options = GroupOptions {
         environment: variables(&[
             ("NAVARCH_AUTH_TOKEN", OPERATORS),
@@ -70,8 +71,24 @@ async fn register(client: &Client, node_id: &str, secret: u8) -> Option<Code> {
     answer.err().map(|error| error.code())
 }
 
+/// Tries to replace the secret of a node until its heartbeats have timed out. No attempt may succeed.
+pub(crate) async fn refused_while_silent(turn: &Turn, client: &Client, node_id: &str) {
+    until(&turn.host, "a refusal after the heartbeat timeout", LIMIT, || async {
+        let request = api::RegisterNodeRequest {
+            node_id: node_id.to_owned(),
+            secret_hash: vec![1; 32],
+            ..api::RegisterNodeRequest::default()
+        };
+        let answer = client.call::<RegisterNode>(request, &CallOptions::default()).await;
+        let refusal = answer.expect_err("the node was taken over").to_string();
+        if refusal.contains("NAVARCH_ALLOW_STATELESS_NODES") { Ok(()) } else { Err(refusal) }
+    })
+    .await
+    .unwrap();
+}
+
 #[tokio::test]
-async fn join_token_cannot_register_another_machine_or_displace_a_connected_agent() {
+async fn join_credential_cannot_register_another_machine_or_displace_a_connected_or_silent_agent() {
     let turn = Turn::take().await;
     let folder = tempfile::tempdir().unwrap();
     let group = start(&turn, folder.path()).await;
@@ -90,7 +107,7 @@ async fn join_token_cannot_register_another_machine_or_displace_a_connected_agen
     assert_eq!(register(&joining, "another", 1).await, Some(Code::PermissionDenied));
     let shared = client(&turn, &group, AGENTS);
     assert_eq!(register(&shared, node, 1).await, Some(Code::PermissionDenied));
-    let agent = agent(&group, node, &join_token(&key));
+    let mut agent = agent(&group, node, &join_token(&key));
     healthy(&turn, &operator, &agent, node).await;
     assert_eq!(report_fatal_xid(&joining, node).await, Some(Code::PermissionDenied));
     assert_eq!(
@@ -98,6 +115,8 @@ async fn join_token_cannot_register_another_machine_or_displace_a_connected_agen
         Some(Code::AlreadyExists),
         "registration must fail while the agent is connected"
     );
+    agent.kill().await.unwrap();
+    refused_while_silent(&turn, &joining, node).await;
 }
 
 #[tokio::test]

@@ -35,6 +35,7 @@ mod redundancy;
 mod released;
 mod restore;
 mod roles;
+mod safe_defaults;
 mod scenarios;
 mod scopes;
 mod slow_replicas;

@@ -149,3 +149,27 @@ async fn raft_peers_need_a_certificate_signed_by_the_cluster_ca() {
     }
     assert_eq!(replicas[first].replica.status().replicas.len(), 3);
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn only_member_of_a_group_without_tls_accepts_no_peer_even_with_the_right_ids() {
+    let setups = setups(&["a"]);
+    let replicas = start_all(&setups).await;
+    leader(&replicas).await;
+    let own = replicas[0].replica.status();
+    let cluster = own.cluster_id.unwrap();
+    let address = format!("http://{}", setups[0].address);
+    let mut client = PeerServiceClient::connect(address).await.unwrap();
+    let itself = envelope((&cluster, 1, &own.store_id), (1, &own.store_id));
+    let newly_added = peer::Envelope {
+        membership_index: 1_000,
+        ..envelope((&cluster, 9, "new-store"), (1, &own.store_id))
+    };
+    for envelope in [itself, newly_added] {
+        let vote = Some(a_later_vote());
+        let call = peer::VoteCall { envelope: Some(envelope.clone()), vote, ..Default::default() };
+        assert_refused(&client.vote(call).await.unwrap_err(), "vote", "only member");
+        let batch = peer::RelayBatch { envelope: Some(envelope), calls: Vec::new() };
+        let relayed = client.relay(futures::stream::iter([batch])).await;
+        assert_refused(&relayed.unwrap_err(), "relay", "only member");
+    }
+}

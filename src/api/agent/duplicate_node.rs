@@ -14,8 +14,10 @@ pub(super) fn refusal(
     request: &RegisterNodeRequest,
     now_ms: u64,
 ) -> Option<String> {
-    let is_live = !node.is_gone() && liveness.is_live(fleet.settings(), node.number, now_ms);
-    let difference = is_live.then(|| difference(node, request))??;
+    if !liveness.may_be_live(fleet, node, now_ms) {
+        return None;
+    }
+    let difference = difference(node, request)?;
     Some(format!(
         "another machine is registered as node {} and is still sending heartbeats \
          ({difference}); give each machine a unique id with --node-id",
@@ -92,7 +94,7 @@ mod tests {
             refusal(&fleet, &liveness, fleet.node("gpu-node").unwrap(), request, at_ms).is_some()
         };
         let other = request("b2", "g2", "10.0.0.2");
-        assert!(!refused(&other, now_ms), "the first machine has sent no heartbeat");
+        assert!(refused(&other, now_ms), "the first machine has just registered");
         liveness.record_heartbeat(fleet.node("gpu-node").unwrap().number, now_ms, None, 1_000);
         for (request, expected) in [
             (other.clone(), true),
@@ -108,5 +110,8 @@ mod tests {
             !refused(&other, now_ms + 3_600_000),
             "the first machine's heartbeats have stopped"
         );
+        liveness.open_session(now_ms + 3_600_000);
+        assert!(refused(&other, now_ms + 3_601_000), "a new leader has missed the heartbeats");
+        assert!(!refused(&other, now_ms + 7_200_000));
     }
 }

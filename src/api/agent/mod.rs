@@ -2,6 +2,7 @@
 
 mod ack_command;
 pub(super) mod clock_skew;
+pub(super) mod command_parameters;
 mod drain_outcome;
 mod duplicate_node;
 mod get_instance;
@@ -14,6 +15,7 @@ mod list_instances;
 mod list_nodes;
 pub(super) mod machine_checks;
 pub(super) mod majorities;
+mod node_secret;
 pub(super) mod pending_reports;
 mod poll_commands;
 pub(super) mod rebalancer;

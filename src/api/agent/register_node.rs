@@ -1,15 +1,12 @@
-use std::time::Duration;
-
 use navarch_fleet::{Feature, FleetState, Node, POOL_LABEL};
 use navarch_proto::{
     api::{NodeConfig, RegisterNodeRequest, RegisterNodeResponse},
     fleet::{RegisterNode, Settings, proposal::Kind},
 };
-use navarch_store::liveness::{LastHeartbeat, interval_hint_ms, timeout_ms};
-use tonic::{Code, Status};
-use tonic_types::{ErrorDetails, StatusExt as _};
+use navarch_store::liveness::interval_hint_ms;
+use tonic::Status;
 
-use super::{duplicate_node, gpu_driver, machine_checks, terminated_machine};
+use super::{duplicate_node, gpu_driver, machine_checks, node_secret, terminated_machine};
 use crate::{
     auth::{
         join_proof,
@@ -36,7 +33,10 @@ pub(crate) async fn register_node(
     if let Some(why) = terminated_machine::refusal(&fleet, &request, call.api.store.log_time_ms()) {
         return Err(Status::failed_precondition(why));
     }
-    let secret_accepted = accepts_secret(&call, &fleet, known, &request)?;
+    if let Some(node) = known {
+        node_secret::check_replacement(&call, &fleet, node, &request)?;
+    }
+    let secret_accepted = stores_whole_registration(&fleet) && offers_secret(&call, &request);
     let is_incomplete = omit_unstorable(&call, &fleet, &mut request);
     let gpu_identity_accepted = accept_gpu_identity(&fleet, &mut request.gpus);
     if !secret_accepted {
@@ -48,6 +48,7 @@ pub(crate) async fn register_node(
     let needs_waiver = check_readmission(&call, &fleet, known, &request)?;
     let node_id = request.node_id.clone();
     let has_secret = known.is_some_and(|node| node.secret.is_some());
+    let is_new_secret = call.context.principal.node_id().is_none();
     let is_shared = call.context.principal == Principal::Agent;
     let register = RegisterNode {
         drops_secret: is_shared && has_secret && request.secret_hash.is_empty(),
@@ -61,6 +62,9 @@ pub(crate) async fn register_node(
         true => call.propose_as("", Kind::RegisterNode(register), &author).await?,
         false => call.propose(Kind::RegisterNode(register), &author).await?,
     };
+    if is_new_secret {
+        call.api.liveness.refused_agents().forget(&node_id);
+    }
     let fleet = call.api.store.view().fleet;
     let node = fleet.node(&node_id);
     if let Some(node) = node {
@@ -186,6 +190,8 @@ fn omit_unstorable(call: &Call, fleet: &FleetState, request: &mut RegisterNodeRe
     boot_id.is_some_and(|id| !id.is_empty()) || offers_secret(call, request)
 }
 
+/// Returns whether the secret hash in the request becomes the node's credential. Agents that use an
+/// operator token, or run without authentication, get no secret because they have full access.
 fn offers_secret(call: &Call, request: &RegisterNodeRequest) -> bool {
     call.context.principal.role().is_none() && !request.secret_hash.is_empty()
 }
@@ -238,51 +244,6 @@ fn require_same_pool(
     )))
 }
 
-/// Returns whether the secret hash in the request becomes the node's credential. Agents that use an
-/// operator token, or run without authentication, get no secret because they already have full
-/// access.
-///
-/// The shared agent token cannot take over a node that is sending heartbeats. It can take over a
-/// silent node, which may have lost its disk.
-fn accepts_secret(
-    call: &Call,
-    fleet: &FleetState,
-    known: Option<&Node>,
-    request: &RegisterNodeRequest,
-) -> Result<bool, Status> {
-    let principal = &call.context.principal;
-    let other = known.filter(|node| {
-        node.secret.is_some()
-            && !node.secrets().any(|hash| hash.as_slice() == &*request.secret_hash)
-    });
-    let (liveness, now_ms) = (&call.api.liveness, call.api.store.log_time_ms());
-    if let (Principal::Agent | Principal::Machine(_), Some(node)) = (principal, other)
-        && liveness.is_live(fleet.settings(), node.number, now_ms)
-    {
-        liveness.refused_agents().record(node.id.as_str(), now_ms);
-        let last = liveness.of(node.number);
-        return Err(lacks_secret(node.id.as_str(), fleet.settings(), last, now_ms));
-    }
-    Ok(stores_whole_registration(fleet) && offers_secret(call, request))
-}
-
-/// Returns the error for an agent that lacks the secret of a live node. Its retry delay is the time
-/// until the node's heartbeats time out, so that the node's real agent retries as soon as it may
-/// register.
-fn lacks_secret(node_id: &str, settings: &Settings, last: LastHeartbeat, now_ms: u64) -> Status {
-    let message = format!(
-        "node {node_id} is still sending heartbeats and has a secret that this agent does not \
-         know; if its disk was replaced, run `navarch node reset-secret {node_id}`"
-    );
-    let silent_ms = last.seen_ms.saturating_add(timeout_ms(settings, last.told_interval_ms));
-    let wait = Duration::from_millis(silent_ms.saturating_sub(now_ms));
-    Status::with_error_details(
-        Code::AlreadyExists,
-        message,
-        ErrorDetails::with_retry_info(Some(wait)),
-    )
-}
-
 /// Rounds an interval up to at least 1 second, because the Go agent panics on 0.
 pub(super) fn seconds(ms: u64) -> i32 {
     i32::try_from(ms.div_ceil(1_000).max(1)).unwrap_or(i32::MAX)
@@ -321,16 +282,6 @@ mod tests {
     fn id_of_a_new_node_must_be_printable() {
         assert!(require_printable("gpü-1").is_ok());
         assert!(require_printable("gpu\u{202e}1").unwrap_err().message().contains("U+202E"));
-    }
-
-    #[test]
-    fn agent_lacking_a_live_nodes_secret_is_asked_to_retry_after_that_nodes_heartbeat_timeout() {
-        let settings = Settings { heartbeat_timeout_ms: 90_000, ..Settings::default() };
-        let mut last = LastHeartbeat::default();
-        (last.seen_ms, last.told_interval_ms) = (1_000, 40_000);
-        let status = lacks_secret("n", &settings, last, 21_000);
-        let wait = status.get_details_retry_info().and_then(|info| info.retry_delay);
-        assert_eq!((status.code(), wait), (Code::AlreadyExists, Some(Duration::from_secs(100))));
     }
 
     #[test]

@@ -9,7 +9,10 @@ use secrecy::{ExposeSecret as _, SecretString};
 use subtle::ConstantTimeEq as _;
 use tonic::{Code, Status};
 
-use super::principal::{NODE_PREFIX, Principal, TOKEN_PREFIX};
+use super::{
+    principal::{NODE_PREFIX, Principal, TOKEN_PREFIX},
+    remote_callers::LocalOnly,
+};
 use crate::{
     call::{Api, CallContext, Consistency},
     dispatch::routes,
@@ -46,6 +49,8 @@ pub struct TokenAuthorizer {
     replica_addresses: ReplicaAddresses,
     /// Whether every call must present a token.
     required: bool,
+    /// Why other machines are refused, if they are.
+    local_only: Option<LocalOnly>,
     /// Host names that a browser may use when authentication is disabled.
     site_names: Vec<String>,
     /// The key that signs browser sessions if the replica has no `cluster.join_key`. Such sessions
@@ -64,6 +69,7 @@ impl TokenAuthorizer {
             api,
             replica_addresses: ReplicaAddresses::default(),
             required: false,
+            local_only: Some(LocalOnly::NoTokens),
             site_names: Vec::new(),
             fallback_session_key: rand::random(),
         }
@@ -75,6 +81,12 @@ impl TokenAuthorizer {
         Self { required, ..self }
     }
 
+    /// Sets whether other machines are refused, and why.
+    #[must_use]
+    pub fn with_local_only(self, local_only: Option<LocalOnly>) -> Self {
+        Self { local_only, ..self }
+    }
+
     /// Sets the addresses whose host names a browser may use when authentication is disabled.
     #[must_use]
     pub fn with_browser_hosts(self, addresses: &[&str]) -> Self {
@@ -82,7 +94,7 @@ impl TokenAuthorizer {
         Self { site_names: hosts.collect(), ..self }
     }
 
-    /// Returns whether authentication is disabled, which makes every caller an admin.
+    /// Returns whether authentication is disabled, which makes every admitted caller an admin.
     pub fn is_open(&self) -> bool {
         self.tokens.operator.is_none() && !self.required
     }
@@ -175,7 +187,22 @@ impl CallAuthorizer for TokenAuthorizer {
 }
 
 impl TokenAuthorizer {
+    /// Fails if the request comes from another machine, and this replica serves only its own.
+    pub(crate) fn check_machine(&self, parts: &Parts) -> Result<(), Status> {
+        let Some(local_only) = self.local_only else { return Ok(()) };
+        let checked = local_only.check(parts);
+        if checked.is_err()
+            && is_agent_method(parts.uri.path())
+            && self.api.store.view().fleet.node_count() > 0
+        {
+            // The silence of a refused agent says nothing about its machine.
+            self.api.liveness.refused_connections().record_remote_agent();
+        }
+        checked
+    }
+
     fn admit_call(&self, parts: &mut Parts) -> Result<(), Status> {
+        self.check_machine(parts)?;
         let path = parts.uri.path();
         // The gRPC reflection and health services are not in Navarch's method table, and accept any
         // valid token.
@@ -352,6 +379,11 @@ impl Tokens {
             "the bearer token is not valid for this cluster; check NAVARCH_AUTH_TOKEN",
         ))
     }
+}
+
+/// Returns whether the method at `path` is one that agents call.
+pub fn is_agent_method(path: &str) -> bool {
+    routes::find(path).is_some_and(|route| route.agents)
 }
 
 /// Returns whether a rejection was caused by an unknown token. This includes `unavailable`, which a

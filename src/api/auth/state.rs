@@ -26,7 +26,17 @@ impl AuthState {
         }
     }
 
-    /// Returns whether authentication is disabled, which makes every caller an admin.
+    /// Returns whether an agent may replace the secret of a silent node.
+    pub(crate) fn allows_stateless_nodes(&self) -> bool {
+        self.settings.get().is_some_and(|settings| settings.access.allow_stateless_nodes)
+    }
+
+    /// Returns whether this replica sends no secret to another machine unencrypted.
+    pub(crate) fn refuses_plaintext_outbound(&self) -> bool {
+        self.settings.get().is_some_and(|settings| !settings.access.allow_plaintext_outbound)
+    }
+
+    /// Returns whether authentication is disabled, which makes every admitted caller an admin.
     pub(crate) fn is_open(&self) -> bool {
         self.settings.get().is_some_and(|settings| settings.open)
     }

@@ -9,9 +9,12 @@ use std::{
 };
 
 use navarch_cluster::Replica;
+use navarch_config::{AccessConfig, MetricsAccess, SecretRules};
 use navarch_fleet::{DAY_MS, FleetState, LogTime};
 use navarch_host::{FileLimit, Mutex};
 use x509_parser::pem::Pem;
+
+use super::remote_callers::LocalOnly;
 
 /// How long before a token expires `navarch status` starts to warn.
 const TOKEN_WARNING_MS: u64 = 14 * DAY_MS;
@@ -22,15 +25,19 @@ const MAX_NAMED: usize = 5;
 /// A replica's security settings and file paths, from which its status warnings are derived.
 #[derive(Clone, Debug, Default)]
 pub struct SecuritySettings {
-    /// Whether authentication is disabled, which makes every caller on the API port an admin.
+    /// Whether authentication is disabled, which makes every admitted caller an admin.
     pub open: bool,
-    /// Whether `/metrics` is readable without a token.
-    pub metrics_open: bool,
-    /// Whether `/metrics` omits node ids.
-    pub metrics_anonymous: bool,
+    /// Why other machines are refused, if they are.
+    pub local_only: Option<LocalOnly>,
+    /// Whether other machines can connect to the API port without TLS.
+    pub clients_in_the_clear: bool,
+    /// The replica's access settings.
+    pub access: AccessConfig,
+    /// Where the replica may send secrets.
+    pub secrets: SecretRules,
     /// Whether a shared agent token is configured.
     pub agents_share_token: bool,
-    /// Whether the peer port lacks TLS, so that any caller can act as a replica.
+    /// Whether the peer port lacks TLS, so that any caller can act as another member of the group.
     pub peers_in_the_clear: bool,
     /// The files with the certificates that each port (`api` or `peer`) serves or trusts.
     pub certificates: Vec<(&'static str, PathBuf)>,
@@ -90,6 +97,36 @@ impl CertificateProblems {
 }
 
 impl SecuritySettings {
+    /// Returns the access mode of `/metrics`.
+    pub(crate) fn metrics(&self) -> MetricsAccess {
+        self.access.metrics.unwrap_or_default()
+    }
+
+    /// Returns a warning about who may call the replica, and about secrets that it sends.
+    fn exposures(&self, fleet: &FleetState) -> Vec<String> {
+        let mut warnings = Vec::new();
+        warnings.extend(match self.local_only {
+            Some(LocalOnly::NoTokens) => Some(
+                "authentication is disabled, so every user of this machine is an admin, and other \
+                 machines are refused: set NAVARCH_AUTH_TOKEN or server.require_token",
+            ),
+            Some(LocalOnly::NoTls) => Some("other machines are refused: set server.tls"),
+            None if self.open => Some(
+                "authentication is disabled, so every caller is an admin: set NAVARCH_AUTH_TOKEN \
+                 or server.require_token",
+            ),
+            None if self.clients_in_the_clear => {
+                Some("tokens cross the network unencrypted: set server.tls")
+            }
+            None => None,
+        });
+        let outbound = fleet.spec().map(|spec| SecretRules::sent_in_plaintext(spec));
+        if self.access.allow_plaintext_outbound && outbound.is_some_and(|all| !all.is_empty()) {
+            warnings.push("the replicas send secrets to http:// URLs unencrypted: use https://");
+        }
+        warnings.into_iter().map(str::to_owned).collect()
+    }
+
     /// Returns the earliest expiry of each port's certificates, in seconds since the Unix epoch.
     pub(crate) fn certificate_expiries(&self) -> BTreeMap<&'static str, i64> {
         let mut all = BTreeMap::new();
@@ -114,14 +151,7 @@ pub(crate) fn warnings(
     now: LogTime,
     wall: Duration,
 ) -> Vec<String> {
-    let mut warnings = Vec::new();
-    if security.open {
-        warnings.push(
-            "authentication is disabled, so every caller is an admin: set NAVARCH_AUTH_TOKEN or \
-             server.require_token"
-                .to_owned(),
-        );
-    }
+    let mut warnings = security.exposures(fleet);
     if security.peers_in_the_clear {
         warnings.push(
             "replicas do not authenticate each other, so every user of this machine can act as a \
@@ -129,7 +159,7 @@ pub(crate) fn warnings(
                 .to_owned(),
         );
     }
-    if security.metrics_open
+    if security.metrics() != MetricsAccess::Token
         && fleet.tokens().chain(fleet.user_sessions()).any(|token| !token.scope.is_all())
     {
         warnings.push(

@@ -59,8 +59,8 @@ pub(crate) async fn report_refusals(api: &Api) {
     let (refused, clock) = (api.liveness.refused_connections(), api.clock());
     let (mut logged, mut next_warning) = (0, clock.now());
     loop {
-        let total = refused.here();
-        refused.set_elsewhere(api.replica().exchange_refusals(total));
+        refused.set_elsewhere(api.replica().exchange_refusals(refused.here()));
+        let total = refused.by_overload();
         if total > logged && clock.now() >= next_warning {
             tracing::warn!(
                 refused = total - logged,

@@ -7,6 +7,7 @@ use axum::{
     response::IntoResponse,
     routing::get,
 };
+use navarch_config::MetricsAccess;
 
 use crate::{auth::authorizer::TokenAuthorizer, call::Api, metrics::registry};
 
@@ -14,32 +15,23 @@ use crate::{auth::authorizer::TokenAuthorizer, call::Api, metrics::registry};
 /// follower must report itself not ready within two seconds, and two timeouts fit into that time.
 const READY_TIMEOUT: Duration = Duration::from_millis(800);
 
-/// Returns the unauthenticated routes `/healthz` (the process is running), `/readyz` (it is healthy
-/// and can serve up-to-date reads) and `/metrics`.
-pub fn probes(api: Arc<Api>) -> Router {
-    let metrics = Router::new().route("/metrics", get(expose)).with_state(Arc::clone(&api));
-    with_probes(api, metrics)
-}
-
-/// Returns the routes `/healthz`, `/readyz` and `/metrics`, where `/metrics` requires a token that
-/// may read the whole fleet.
-pub fn probes_behind(api: Arc<Api>, gate: Arc<TokenAuthorizer>) -> Router {
-    let metrics = get(|State(api): State<Arc<Api>>, parts: Parts| async move {
-        match gate.admit_reader(&parts.headers) {
-            Ok(()) => expose(State(api)).await.into_response(),
-            Err(status) => gate.refuse(&parts, status).await,
+/// Returns the unauthenticated routes `/healthz` (the process is running) and `/readyz` (it is
+/// healthy and can serve up-to-date reads), and `/metrics`, to which `access` applies.
+pub fn probes(api: Arc<Api>, gate: Arc<TokenAuthorizer>, access: MetricsAccess) -> Router {
+    let metrics = get(move |State(api): State<Arc<Api>>, parts: Parts| async move {
+        if access == MetricsAccess::Token
+            && let Err(status) =
+                gate.check_machine(&parts).and_then(|()| gate.admit_reader(&parts.headers))
+        {
+            return gate.refuse(&parts, status).await;
         }
+        expose(api).await.into_response()
     });
-    let metrics = Router::new().route("/metrics", metrics).with_state(Arc::clone(&api));
-    with_probes(api, metrics)
-}
-
-fn with_probes(api: Arc<Api>, metrics: Router) -> Router {
     Router::new()
         .route("/healthz", get(|| async { "ok\n" }))
         .route("/readyz", get(ready))
+        .route("/metrics", metrics)
         .with_state(api)
-        .merge(metrics)
 }
 
 /// Checks that this replica is healthy and can serve a linearizable read, and returns the reason if
@@ -62,7 +54,7 @@ async fn ready(State(api): State<Arc<Api>>) -> impl IntoResponse {
     }
 }
 
-async fn expose(State(api): State<Arc<Api>>) -> impl IntoResponse {
+async fn expose(api: Arc<Api>) -> impl IntoResponse {
     const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
     let make = {
         let api = Arc::clone(&api);

@@ -76,7 +76,9 @@ pub(crate) fn expose(api: &Api) -> String {
     gauge(&mut registry, "health_policy_usable", help, usable);
     if let LeadershipState::Leading { .. } = api.store.leadership_state() {
         let is_anonymous =
-            api.auth.settings.get().is_some_and(|security| security.metrics_anonymous);
+            api.auth.settings.get().is_some_and(|security| {
+                security.metrics() == navarch_config::MetricsAccess::Anonymous
+            });
         fleet_series(&mut registry, &view, !is_anonymous);
         pool_series(&mut registry, &view);
         breaker_series(&mut registry, &view, api.store.log_time());

@@ -250,7 +250,7 @@ fn within(text: &str, (min, max): (usize, usize)) -> Result<usize, String> {
 
 fn failure(error: &AgentError) -> Failure {
     let kind = match error {
-        AgentError::NoNodeId => FailureKind::Usage,
+        AgentError::NoNodeId | AgentError::Client(_) => FailureKind::Usage,
         AgentError::Refused { source, .. } => FailureKind::from(source.failure()),
         AgentError::StateDir { .. }
         | AgentError::StateDirTaken { .. }

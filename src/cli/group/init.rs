@@ -192,11 +192,16 @@ impl InitArguments {
             ("tls", Yaml::map([cert, key])),
             ("require_token", Yaml::Scalar("true".to_owned())),
             ("metrics", text("token")),
+            // A secret goes only to the URLs in this list. The entry is the one that most sites need.
+            ("secrets", Yaml::map([("SLURM_JWT", Yaml::List(vec![text(LOCAL_SLURM)]))])),
             ("backup", Yaml::map([("every", text("1h"))])),
         ]);
         Yaml::map([("cluster", cluster), ("server", server)]).write()
     }
 }
+
+/// The address of a `slurmrestd` on the replica's machine.
+const LOCAL_SLURM: &str = "http://127.0.0.1:6820";
 
 fn write_secret(path: &Path, line: &str) -> io::Result<()> {
     let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;

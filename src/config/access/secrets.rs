@@ -1,4 +1,7 @@
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use http::{Uri, uri::Scheme};
 use navarch_proto::fleet::{
@@ -6,14 +9,24 @@ use navarch_proto::fleet::{
 };
 
 use crate::{
+    access::redaction::{is_literal_secret, redacted_url},
     provider::provider_type::ProviderType,
-    syntax::{address::check_url, names::is_variable_name, section::Section},
+    syntax::{
+        address::{Reach, check_url, reach},
+        names::is_variable_name,
+        section::Section,
+    },
 };
 
-/// The `server.secrets` allowlist: the origins that each environment variable may be sent to. If it
-/// is unset, all destinations are allowed.
+/// Where a replica may send secrets.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct SecretRules(Option<Arc<BTreeMap<String, Vec<Origin>>>>);
+pub struct SecretRules {
+    /// `server.secrets`: the origins that each environment variable may be sent to. If it is unset,
+    /// all destinations are allowed.
+    allowlist: Option<Arc<BTreeMap<String, Vec<Origin>>>>,
+    /// Whether secrets may leave this machine unencrypted.
+    allows_plaintext: bool,
+}
 
 /// Environment variables that contain Navarch's tokens. They are never sent anywhere, because
 /// anyone who can change the configuration could otherwise obtain them.
@@ -48,7 +61,7 @@ pub(crate) fn read(server: &Section<'_>, key: &str, secrets: &mut SecretRules) {
         });
         rules.insert(variable.to_owned(), origins.collect());
     }
-    *secrets = SecretRules(Some(Arc::new(rules)));
+    secrets.allowlist = Some(Arc::new(rules));
 }
 
 /// Parses an allowlist entry. Paths are not allowed, because a URL can spell the same path in many
@@ -81,10 +94,51 @@ fn forbidden(variable: &str, url: &str) -> String {
 }
 
 impl SecretRules {
+    /// Sets whether secrets may be sent to `http://` URLs outside loopback.
+    #[must_use]
+    pub fn allowing_plaintext(self, allows_plaintext: bool) -> Self {
+        Self { allows_plaintext, ..self }
+    }
+
+    /// Returns a message for each secret that `fleet` sends to another machine unencrypted.
+    pub fn sent_in_plaintext(fleet: &FleetSpec) -> BTreeSet<String> {
+        Self::default().violations(fleet).collect()
+    }
+
     /// Checks that the value of `variable` may be sent to `url`. An empty name or URL is always
     /// allowed.
     pub fn check(&self, variable: &str, url: &str) -> Result<(), String> {
-        let Some(rules) = self.0.as_ref().filter(|_| !variable.is_empty() && !url.is_empty())
+        self.check_listed(variable, url)?;
+        self.check_encrypted(variable, url)
+    }
+
+    fn check_encrypted(&self, secret: &str, url: &str) -> Result<(), String> {
+        let is_http = origin(url).is_some_and(|(scheme, ..)| scheme == Scheme::HTTP);
+        if self.allows_plaintext || secret.is_empty() || !is_http || reach(url) == Reach::Loopback {
+            return Ok(());
+        }
+        Err(format!(
+            "{secret} would be sent unencrypted to {}; use an https:// or loopback URL, or set \
+             NAVARCH_ALLOW_PLAINTEXT_OUTBOUND=true on every replica",
+            redacted_url(url)
+        ))
+    }
+
+    /// Checks the secrets that are written into a webhook's headers or URL.
+    fn check_literals(&self, headers: &BTreeMap<String, String>, url: &str) -> Result<(), String> {
+        for (name, _) in headers.iter().filter(|(name, value)| is_literal_secret(name, value)) {
+            self.check_encrypted(&format!("the header `{name}`"), url)?;
+        }
+        let uri = url.parse::<Uri>().unwrap_or_default();
+        if uri.authority().is_some_and(|authority| authority.as_str().contains('@')) {
+            self.check_encrypted("a URL's password", url)?;
+        }
+        Ok(())
+    }
+
+    fn check_listed(&self, variable: &str, url: &str) -> Result<(), String> {
+        let Some(rules) =
+            self.allowlist.as_ref().filter(|_| !variable.is_empty() && !url.is_empty())
         else {
             return Ok(());
         };
@@ -92,7 +146,7 @@ impl SecretRules {
         if listed.is_some_and(|(origins, origin)| origins.contains(&origin)) {
             return Ok(());
         }
-        Err(forbidden(variable, url))
+        Err(forbidden(variable, &redacted_url(url)))
     }
 
     /// Checks the credentials that a provider would send. A cloud's default credentials are always
@@ -107,7 +161,7 @@ impl SecretRules {
         // is off, or when `ca_file` could let the proxy intercept TLS.
         let is_exposed = spec.url.starts_with("http://") || !spec.ca_file.is_empty();
         let proxy = spec.options.get("proxy").filter(|_| is_exposed);
-        proxy.map_or(Ok(()), |proxy| self.check(variable, proxy))?;
+        proxy.map_or(Ok(()), |proxy| self.check_listed(variable, proxy))?;
         spec.hosts.iter().try_for_each(|host| self.check(&host.bmc_password_env, &host.bmc_url))
     }
 
@@ -118,7 +172,8 @@ impl SecretRules {
             // Slurm tokens that are signed with a key file come from no environment variable, so
             // their allowed destinations are looked up under the name `SLURM_JWT`.
             let variable = if slurm.token_env.is_empty() { "SLURM_JWT" } else { &slurm.token_env };
-            self.check(variable, &slurm.url)?;
+            self.check_listed(variable, &slurm.url)?;
+            self.check_encrypted("Slurm's token", &slurm.url)?;
         }
         let urls = [
             &spec.cordon_url,
@@ -131,11 +186,11 @@ impl SecretRules {
         for (variable, _) in parts.filter_map(|part| part.split_once('}')) {
             urls.iter().try_for_each(|url| self.check(variable, url))?;
         }
-        Ok(())
+        urls.iter().try_for_each(|url| self.check_literals(&spec.headers, url))
     }
 
     /// Checks the secrets that alert notifications send against the allowlist. `secret_url` is the
-    /// value of `url_env`, and never appears in an error.
+    /// value of `url_env`, of which an error shows at most the host.
     pub fn check_notifications(
         &self,
         spec: &NotificationsSpec,
@@ -143,13 +198,15 @@ impl SecretRules {
     ) -> Result<(), String> {
         let texts = spec.headers.values().chain([&spec.template]);
         let parts = texts.flat_map(|value| value.split("${").skip(1));
-        parts.filter_map(|part| part.split_once('}')).try_for_each(|(variable, _)| match secret_url
-        {
-            Some(url) => self
-                .check(variable, url.trim())
-                .map_err(|_| forbidden(variable, &format!("the url in {}", spec.url_env))),
-            None => self.check(variable, &spec.url),
-        })
+        let url = secret_url.map_or(spec.url.as_str(), str::trim);
+        for (variable, _) in parts.filter_map(|part| part.split_once('}')) {
+            self.check_listed(variable, url).map_err(|message| match secret_url {
+                Some(_) => forbidden(variable, &format!("the url in {}", spec.url_env)),
+                None => message,
+            })?;
+            self.check_encrypted(variable, url)?;
+        }
+        self.check_literals(&spec.headers, url)
     }
 
     /// Checks that the allowlist permits sending the configured credentials to a Prometheus server.
@@ -160,7 +217,13 @@ impl SecretRules {
 
     /// Returns a warning for each secret that `fleet` needs to send to a destination that the
     /// allowlist does not permit.
-    pub(crate) fn withheld(&self, fleet: &FleetSpec) -> Vec<String> {
+    pub fn withheld(&self, fleet: &FleetSpec) -> Vec<String> {
+        // The printed warning already starts with the key `server.secrets`.
+        let without_key = |what: String| what.trim_start_matches("server.secrets ").to_owned();
+        self.clone().allowing_plaintext(true).violations(fleet).map(without_key).collect()
+    }
+
+    fn violations(&self, fleet: &FleetSpec) -> impl Iterator<Item = String> {
         let clouds = fleet.providers.iter().map(|spec| self.check_provider(spec));
         let notifier = fleet.settings.as_ref().and_then(|settings| settings.notifier.as_ref());
         let notifiers = fleet.pools.iter().filter_map(|pool| pool.notifier.as_ref());
@@ -175,10 +238,6 @@ impl SecretRules {
             .chain(prometheus.map(|spec| self.check_prometheus(spec)))
             .chain(notifications.map(|spec| self.check_notifications(spec, None)))
             .filter_map(Result::err)
-            // The printed warning already starts with the key `server.secrets`, so do not repeat
-            // it.
-            .map(|what| what.trim_start_matches("server.secrets ").to_owned())
-            .collect()
     }
 }
 
@@ -188,7 +247,36 @@ mod tests {
     use crate::{load::parse_whole, mistakes_test::refusal};
 
     fn rules(text: &str) -> SecretRules {
-        parse_whole(text, "f.yaml").unwrap().1.secrets
+        parse_whole(text, "f.yaml").unwrap().1.secrets.allowing_plaintext(true)
+    }
+
+    #[test]
+    fn every_secret_needs_tls_outside_loopback_unless_plaintext_is_allowed() {
+        let pool =
+            "providers: {c: {type: fake}}\npools: {a: {provider: c, instance_type: t, max_nodes: 1";
+        for text in [
+            "server: {scheduler: {type: slurm, slurm: {url: 'URL', jwt_key_file: /k}}}".to_owned(),
+            "server: {scheduler: {type: slurm, slurm: {url: 'URL', token_env: T}}}".to_owned(),
+            "server: {scheduler: {type: webhook, webhook: {drain_url: 'URL', headers: {a: '${T}'}}}}".to_owned(),
+            "server: {scheduler: {type: webhook, webhook: {cordon_url: 'URL', headers: {X-Api-Key: k}}}}".to_owned(),
+            "server: {notifications: {url: 'URL', headers: {a: '${T}'}}}".to_owned(),
+            "providers: {c: {type: http, url: 'URL', token_env: T}}".to_owned(),
+            "providers: {c: {type: static, hosts: [{address: a, instance_type: t, bmc_url: 'URL', bmc_user: u, bmc_password_env: T}]}}".to_owned(),
+            format!("{pool}, metrics: {{prometheus: {{url: 'URL', token_env: T, queue_depth: q}}}}}}}}"),
+        ] {
+            let fleet = |url| {
+                let read = parse_whole(&text.replace("URL", url), "f.yaml");
+                read.unwrap_or_else(|error| panic!("{text}: {error}")).0.fleet
+            };
+            for url in ["https://a.example", "http://127.0.0.1:1", "http://localhost:1"] {
+                assert!(SecretRules::sent_in_plaintext(&fleet(url)).is_empty(), "{text} {url}");
+            }
+            let exposed = fleet("http://a.example/s3cret");
+            let message = SecretRules::sent_in_plaintext(&exposed).pop_first().expect(&text);
+            assert!(message.contains("a.example") && !message.contains("s3cret"), "{message}");
+            let relaxed = SecretRules::default().allowing_plaintext(true);
+            assert_eq!(relaxed.violations(&exposed).count(), 0, "{text}");
+        }
     }
 
     #[test]

@@ -12,7 +12,7 @@ use crate::{
         types::{flag, require, required_text, text, whole},
     },
     syntax::{
-        address::{Address, check_url},
+        address::{Address, Reach, check_url, reach},
         section::Section,
         values::Zero,
     },
@@ -56,10 +56,20 @@ pub struct ReplicaConfig {
 }
 
 impl ReplicaConfig {
-    /// Returns whether the public port serves plaintext on a non-loopback address.
-    pub fn speaks_in_the_clear(&self) -> bool {
-        let loopback = Address::parse(&self.address).is_ok_and(|address| address.is_loopback());
-        self.public_tls.is_none() && !loopback
+    /// Returns whether the API port accepts connections from other machines.
+    pub fn listens_beyond_loopback(&self) -> bool {
+        !Address::parse(&self.address).is_ok_and(|address| address.is_loopback())
+    }
+
+    /// Returns the first address at which other machines are expected to reach this replica. Its
+    /// peer address counts only if the API port is not limited to loopback.
+    pub fn outward_address(&self) -> Option<&str> {
+        let mut addresses = vec![&self.external_address, &self.advertise_address];
+        if self.listens_beyond_loopback() {
+            addresses.push(&self.advertise_peer_address);
+        }
+        let is_outward = |address: &&String| reach(&with_host(address)) != Reach::Loopback;
+        addresses.into_iter().find(is_outward).map(String::as_str)
     }
 }
 

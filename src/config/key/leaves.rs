@@ -1,5 +1,7 @@
 use std::collections::BTreeMap;
 
+use crate::access::redaction::redacted_url;
+
 /// A flat map from full configuration keys to their values, used to compute diffs. Unset keys are
 /// omitted.
 #[derive(Default)]
@@ -12,10 +14,11 @@ struct Leaf {
 }
 
 impl Leaves {
+    /// Adds a value. Diffs enter the event log, so they show only the host of each URL.
     pub(crate) fn put(&mut self, key: &str, value: impl ToString) {
         let value = value.to_string();
         if !value.is_empty() {
-            let shown = value.clone();
+            let shown = value.split(' ').map(redacted_url).collect::<Vec<_>>().join(" ");
             self.0.insert(key.to_owned(), Leaf { value, shown });
         }
     }

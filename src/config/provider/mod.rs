@@ -18,6 +18,7 @@ use crate::{
         block::keys,
         declaration::Key,
         field::Options,
+        leaves::Leaves,
         types::{
             choice, duration, option_map, require, text, text_map, text_or_empty, variable, whole,
         },
@@ -32,7 +33,7 @@ keys! {
     /// A source of machines. A key that its type does not use gets a warning.
     pub(crate) static PROVIDER: ProviderSpec = "provider"
         .reads(|spec, key| !key.is_option || key.is_used_by(&spec.r#type))
-        .summary(|spec, path, leaves| leaves.put_all(path, &spec.options)).check(check)
+        .summary(summarize).check(check)
     {
         /// `http` implements the provider protocol, and `custom` is a plugin, which may read any
         /// key.
@@ -163,6 +164,13 @@ pub(crate) fn read(file: &Section<'_>) -> Providers {
     }
     providers.specs.sort_by(|left, right| left.name.cmp(&right.name));
     providers
+}
+
+fn summarize(spec: &ProviderSpec, path: &str, leaves: &mut Leaves) {
+    leaves.put_all(path, &spec.options);
+    if let Some(command) = spec.options.get("wipe_command") {
+        leaves.put_size(&format!("{path}.wipe_command"), command);
+    }
 }
 
 fn check(section: &Section<'_>, spec: &mut ProviderSpec) {

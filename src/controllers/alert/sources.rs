@@ -59,6 +59,9 @@ impl ProblemSource for Agents {
         }
         let duplicates = self.0.duplicates(now_ms);
         all.extend(duplicates.iter().filter_map(|id| fleet.node(id)).map(|node| duplicate(node)));
+        let refused = self.0.refused_agents().recent(now_ms);
+        let refused = refused.iter().filter(|id| duplicates.binary_search(id).is_err());
+        all.extend(refused.filter_map(|id| fleet.node(id)).map(|node| lacks_secret(node)));
         if led_ms < RETRIED_WITHIN_MS {
             all.extend(last_known(fleet, ProblemKind::DuplicateNode));
         }
@@ -110,6 +113,17 @@ fn duplicate(node: &Node) -> Problem {
     );
     let problem = Problem::of_node(ProblemKind::DuplicateNode, node, text);
     problem.with_next(Problem::command("get", node.id.as_str())).alert_after(FAILING_FOR)
+}
+
+fn lacks_secret(node: &Node) -> Problem {
+    let text = format!(
+        "an agent without the secret of node {} tried to register as that node and was rejected; \
+         if the machine has lost its state directory, reset the secret",
+        node.id
+    );
+    let problem = Problem::of_node(ProblemKind::DuplicateNode, node, text);
+    let next = Problem::command("node reset-secret", node.id.as_str());
+    problem.with_next(next).alert_after(FAILING_FOR)
 }
 
 impl ProblemSource for Arc<CallCounts> {

@@ -134,7 +134,7 @@ fn redactor<'a>(
         let name = name.to_string_lossy();
         let is_used =
             text.contains(&format!("_env\":\"{name}\"")) || text.contains(&format!("${{{name}}}"));
-        if is_used || words::names_secret(&name) {
+        if is_used || navarch_config::names_secret(&name) {
             redactor.learn_secret(&value.to_string_lossy());
         }
     }

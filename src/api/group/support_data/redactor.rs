@@ -1,10 +1,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use navarch_agent_protocol::process_names;
+use navarch_config::names_secret;
 use navarch_fleet::{EventKind, RepairAction};
 use serde_json::Value;
 
-use super::words::{is_plain, is_separator, names_secret, url_parts};
+use super::words::{is_plain, is_separator, url_parts};
 
 const HIDDEN: &str = "[hidden]";
 /// The fields in which users write arbitrary text. `options` has keys such as `tags.NAME`.

@@ -1,26 +1,8 @@
 //! Classifies the words of a text by whether they can be secrets.
 
-/// Parts of the names under which secrets are passed.
-const SECRET_NAMES: [&str; 9] = [
-    "token",
-    "secret",
-    "passw",
-    "passphrase",
-    "credential",
-    "authorization",
-    "bearer",
-    "_key",
-    "apikey",
-];
-
 /// Returns whether a character separates two words.
 pub(super) fn is_separator(character: char) -> bool {
     !character.is_alphanumeric() && !"-_".contains(character)
-}
-
-pub(super) fn names_secret(name: &str) -> bool {
-    let name = name.to_lowercase().replace('-', "_");
-    SECRET_NAMES.iter().any(|part| name.contains(part))
 }
 
 /// Returns whether a word consists of ordinary words, numbers and short codes such as `h100`.

@@ -19,7 +19,7 @@ use super::{
     get_config::revision,
     moved_providers,
     observe_mode::{cordon_changes, pending_terminations, released_operations},
-    pool_operator, shrinking_pools,
+    pool_operator, secrets, shrinking_pools,
 };
 use crate::call::{Answer, Call};
 
@@ -89,12 +89,16 @@ async fn attempt(
     let (fleet, scope) = (&view.fleet, call.context.principal.scope());
     let present = fleet.spec().map_or_else(FleetSpec::default, |spec| FleetSpec::clone(spec));
     let (mut wanted, mut warnings) = wanted(request, fleet, &present)?;
-    config_access::restore_secrets(&present, &mut wanted)?;
+    secrets::restore(&present, &mut wanted)?;
     warnings.extend(check_policy(&mut wanted, fleet.level())?.filter(|_| request.pools.is_empty()));
     if !scope.is_all() {
         pool_operator::check(&present, &wanted)?;
     }
     config_access::require_admin_for_new_destinations(call, &present, &wanted)?;
+    secrets::check_new(call, &present, &wanted)?;
+    if scope.is_all() {
+        warnings.extend(secrets::withheld(call, &wanted));
+    }
     check_budgets(&present, &wanted)?;
     warnings.extend(moved_providers::check(fleet, &wanted, request.force)?);
     if request.dry_run && !request.force {

@@ -1,6 +1,6 @@
-//! Which parts of the configuration a caller may read and change.
+//! Which parts of the configuration a caller may change.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use navarch_proto::{
     api::TokenRole,
@@ -9,10 +9,6 @@ use navarch_proto::{
 use tonic::Status;
 
 use crate::call::Call;
-
-/// The placeholder for a value that only admins may read. Applying a configuration that contains
-/// the placeholder keeps the current value.
-const HIDDEN: &str = "(hidden)";
 
 /// The provider options that the operator role may change. All others require the admin role, so
 /// new options are restricted by default.
@@ -28,72 +24,6 @@ const OPERATOR_OPTIONS: [&str; 10] = [
     "regions",
     "schedule_timeout",
 ];
-
-/// Returns the configuration values that may contain secrets, by configuration key.
-fn sensitive(spec: &mut FleetSpec) -> BTreeMap<String, &mut String> {
-    let (mut headers, mut values) = (Vec::new(), BTreeMap::new());
-    if let Some(settings) = &mut spec.settings {
-        headers.extend(
-            settings
-                .notifier
-                .as_mut()
-                .map(|one| ("server.notifier.webhook".to_owned(), &mut one.headers)),
-        );
-        headers.extend(
-            settings
-                .notifications
-                .as_mut()
-                .map(|one| ("server.notifications".to_owned(), &mut one.headers)),
-        );
-    }
-    for pool in &mut spec.pools {
-        let path = format!("pools.{}", pool.name);
-        headers.extend(
-            pool.notifier
-                .as_mut()
-                .map(|one| (format!("{path}.notifier.webhook"), &mut one.headers)),
-        );
-        let owner = pool.external.as_mut().and_then(|one| one.replace_webhook.as_mut());
-        headers.extend(
-            owner.map(|one| (format!("{path}.external.replace_webhook"), &mut one.headers)),
-        );
-        values.insert(format!("{path}.user_data_text"), &mut pool.user_data);
-        values.insert(format!("{path}.join_script_text"), &mut pool.join_script);
-        let commands =
-            pool.bootstrap.iter_mut().flat_map(|one| &mut one.setup_commands).enumerate();
-        values.extend(
-            commands.map(|(at, command)| (format!("{path}.setup_commands[{at}]"), command)),
-        );
-    }
-    for (path, map) in headers {
-        values
-            .extend(map.iter_mut().map(|(name, value)| (format!("{path}.headers.{name}"), value)));
-    }
-    values.retain(|_, value| !value.is_empty());
-    values
-}
-
-pub(crate) fn hide_secrets(call: &Call, spec: &mut FleetSpec) {
-    if call.context.principal.role() != Some(TokenRole::Admin) {
-        sensitive(spec).into_values().for_each(|value| HIDDEN.clone_into(value));
-    }
-}
-
-/// Replaces the placeholders that [`hide_secrets`] left in `wanted` with the current values.
-pub(crate) fn restore_secrets(present: &FleetSpec, wanted: &mut FleetSpec) -> Result<(), Status> {
-    let mut present = present.clone();
-    let known = sensitive(&mut present);
-    for (key, value) in sensitive(wanted).into_iter().filter(|(_, value)| *value == HIDDEN) {
-        let missing = || {
-            format!(
-                "{key} is the placeholder `{HIDDEN}`, but there is no stored value to keep; \
-                 specify the actual value"
-            )
-        };
-        value.clone_from(known.get(&key).ok_or_else(|| Status::invalid_argument(missing()))?);
-    }
-    Ok(())
-}
 
 /// Requires the admin role to add an endpoint, a credential, or anything that runs on machines.
 /// Such a change could be used to steal secrets or to take over machines.

@@ -9,7 +9,7 @@ use navarch_proto::{
 };
 use tonic::Status;
 
-use super::config_access::hide_secrets;
+use super::secrets;
 use crate::call::{Answer, Call};
 
 pub(crate) async fn get_config(
@@ -23,7 +23,7 @@ pub(crate) async fn get_config(
         ));
     }
     let mut spec = revision(&view.fleet, request.revision)?;
-    hide_secrets(&call, &mut spec);
+    secrets::hide(&call, &mut spec);
     if let Some(name) =
         request.pools.iter().find(|name| !spec.pools.iter().any(|pool| pool.name == **name))
     {

@@ -7,4 +7,5 @@ pub(super) mod get_config;
 pub(super) mod moved_providers;
 pub(super) mod observe_mode;
 mod pool_operator;
+mod secrets;
 mod shrinking_pools;
