@@ -11,5 +11,5 @@ use mimalloc::MiMalloc;
 static ALLOCATOR: MiMalloc = MiMalloc;
 
 fn main() -> ExitCode {
-    navarch::cli::main(std::env::args_os())
+    navarch_cli::main(std::env::args_os())
 }

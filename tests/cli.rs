@@ -199,7 +199,7 @@ fn version_and_config_validate_support_json_output() {
     assert_eq!(value["version"], env!("CARGO_PKG_VERSION"));
     let directory = tempfile::tempdir().unwrap();
     let file = directory.path().join("fleet.yaml");
-    fs::write(&file, navarch::config::dev_file(3)).unwrap();
+    fs::write(&file, navarch_config::dev_file(3)).unwrap();
     let output = run(&["config", "validate", file.to_str().unwrap(), "-o", "json"]);
     let value: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
     assert_eq!((&value["valid"], &value["pools"]), (&true.into(), &1.into()));

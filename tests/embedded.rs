@@ -150,7 +150,7 @@ async fn required_tokens_and_backups_apply_however_the_options_are_built() {
         },
         |file| {
             let mut options = Options::load(file).unwrap();
-            options.config.fleet = config::parse_fleet(POOL, "").unwrap();
+            options.config.fleet = navarch_config::parse_fleet(POOL, "").unwrap();
             options
         },
     ];

@@ -132,7 +132,7 @@ fn filled_field(field: &FieldDescriptor, depth: usize) -> Option<Value> {
 #[test]
 fn fuzz_api_calls_never_crash_the_replica_or_return_500() {
     let replica = Replica::start();
-    let pool = DescriptorPool::decode(navarch::proto::DESCRIPTORS).unwrap();
+    let pool = DescriptorPool::decode(navarch_proto::DESCRIPTORS).unwrap();
     let methods = methods(&pool);
     assert!(methods.len() > 25, "{}", methods.len());
     let mut target = Target::message("call").cases(600);

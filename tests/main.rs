@@ -15,4 +15,6 @@ mod group;
 #[allow(dead_code, reason = "the flood tests use only a part of this client")]
 #[path = "../src/connect/tests/protocols/raw.rs"]
 mod raw;
+#[path = "released/library.rs"]
+mod released_library;
 mod sim;

@@ -2,10 +2,8 @@
 
 use std::sync::Arc;
 
-use navarch::{
-    agent::{Agent, AgentConfig, client_options},
-    client::{CallOptions, Client, Rpc, rpc},
-};
+use navarch::client::{CallOptions, Client, Rpc, rpc};
+use navarch_agent::{Agent, AgentConfig, client_options};
 use navarch_chaos::{
     proc::{Group, GroupOptions},
     until,
