@@ -44,15 +44,15 @@ impl FileArgument {
     }
 }
 
-/// Returns the name and the contents of a file. `-` is standard input.
-pub(crate) fn read_limited(path: &Path, limit: FileLimit) -> Result<(String, Vec<u8>), Failure> {
+/// Returns the name and the text of a file. `-` is standard input.
+pub(crate) fn read_limited(path: &Path, limit: FileLimit) -> Result<(String, String), Failure> {
     let (name, read) = if path == "-" {
-        ("stdin".to_owned(), limit.read_from(io::stdin()))
+        ("stdin".to_owned(), limit.read_lossy_text_from(io::stdin()))
     } else {
-        (path.display().to_string(), limit.read(path))
+        (path.display().to_string(), limit.read_lossy_text(path))
     };
-    let bytes = read.map_err(|error| Failure::usage(format!("cannot read {name}: {error}")))?;
-    Ok((name, bytes))
+    let text = read.map_err(|error| Failure::usage(format!("cannot read {name}: {error}")))?;
+    Ok((name, text))
 }
 
 #[cfg(test)]

@@ -4,6 +4,10 @@ use std::{
     path::Path,
 };
 
+use encoding_rs::UTF_8;
+
+use crate::plain_text;
+
 const KIB: u64 = 1 << 10;
 const MIB: u64 = 1 << 20;
 
@@ -37,23 +41,41 @@ impl FileLimit {
     ///
     /// Fails if the file is unreadable or exceeds the limit.
     pub fn read(self, path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
-        let file = File::open(path)?;
-        if file.metadata().is_ok_and(|found| found.is_file() && found.len() > self.bytes) {
-            return Err(self.exceeded("the file"));
-        }
-        self.read_from(file)
+        self.read_from(self.open(path.as_ref())?)
     }
 
-    /// Reads a whole file as text, with LF line ends and without a byte order mark.
+    /// Reads a whole file as text, with LF line ends and without a byte order mark. The mark may
+    /// announce UTF-16, which a redirection in Windows PowerShell writes.
     ///
     /// # Errors
     ///
-    /// Fails if the file is unreadable, exceeds the limit, or is not UTF-8.
+    /// Fails if the file is unreadable, exceeds the limit, or is not text.
     pub fn read_text(self, path: impl AsRef<Path>) -> io::Result<String> {
-        str::from_utf8(&self.read(path)?).map(crate::plain_text).map_err(|_| {
+        let bytes = self.read(path)?;
+        let (text, _, is_malformed) = UTF_8.decode(&bytes);
+        if is_malformed {
             let message = "the file is not UTF-8 text; save it as UTF-8";
-            io::Error::new(io::ErrorKind::InvalidData, message)
-        })
+            return Err(io::Error::new(io::ErrorKind::InvalidData, message));
+        }
+        Ok(plain_text(&text))
+    }
+
+    /// Like [`FileLimit::read_text`], but replaces invalid bytes. Use it for another program's file.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the file is unreadable or exceeds the limit.
+    pub fn read_lossy_text(self, path: impl AsRef<Path>) -> io::Result<String> {
+        self.read_lossy_text_from(self.open(path.as_ref())?)
+    }
+
+    /// Like [`FileLimit::read_lossy_text`], for a stream such as standard input.
+    ///
+    /// # Errors
+    ///
+    /// Fails if the stream is unreadable or exceeds the limit.
+    pub fn read_lossy_text_from(self, source: impl Read) -> io::Result<String> {
+        Ok(plain_text(&UTF_8.decode(&self.read_from(source)?).0))
     }
 
     /// Reads a stream, such as standard input, to its end.
@@ -77,6 +99,14 @@ impl FileLimit {
         let mut line = Vec::new();
         let size = source.take(self.bytes.saturating_add(1)).read_until(b'\n', &mut line)?;
         if size as u64 > self.bytes { Err(self.exceeded("a line")) } else { Ok(line) }
+    }
+
+    fn open(self, path: &Path) -> io::Result<File> {
+        let file = File::open(path)?;
+        if file.metadata().is_ok_and(|found| found.is_file() && found.len() > self.bytes) {
+            return Err(self.exceeded("the file"));
+        }
+        Ok(file)
     }
 
     fn exceeded(self, what: &str) -> io::Error {
@@ -114,6 +144,24 @@ mod tests {
         assert_eq!(THREE.read_text(format!("/dev/fd/{}", reader.as_raw_fd())).unwrap(), "abc");
         let error = FileLimit::mib(1, "stop").read("/dev/zero").unwrap_err();
         assert_eq!(error.to_string(), "the file is larger than 1 MiB; stop");
+    }
+
+    #[test]
+    fn byte_order_mark_selects_the_encoding_and_only_the_lossy_read_accepts_invalid_bytes() {
+        let rows: [(&[u8], &str); 4] = [
+            (b"\xef\xbb\xbfa\r\n", "a\n"),
+            (b"\xff\xfea\0\r\0\n\0", "a\n"),
+            (b"\xfe\xff\0a\0\n", "a\n"),
+            (b"a\xe4\n", "a\u{fffd}\n"),
+        ];
+        for (bytes, expected) in rows {
+            let (reader, mut writer) = io::pipe().unwrap();
+            writer.write_all(bytes).unwrap();
+            drop(writer);
+            let strict = FileLimit::DEFAULT.read_text(format!("/dev/fd/{}", reader.as_raw_fd()));
+            assert_eq!(strict.ok().as_deref(), expected.is_ascii().then_some(expected));
+            assert_eq!(FileLimit::DEFAULT.read_lossy_text_from(bytes).unwrap(), expected);
+        }
     }
 
     #[test]

@@ -31,22 +31,10 @@ impl AlertMessage {
         template: &AlertTemplate,
         environment: &Environment,
     ) -> Result<Value, NotifyError> {
-        let fill = |text: &str| {
-            // Environment variables are expanded first, so that alert text cannot reference a
-            // secret.
-            let text = fill_in(text, environment)
-                .map_err(|why| NotifyError::Failed(format!("the template {why}")))?;
-            let mut filled = String::new();
-            let mut parts = text.split("{{");
-            filled.push_str(parts.next().unwrap_or_default());
-            for part in parts {
-                let (placeholder, rest) = part.split_once("}}").unwrap_or((part, ""));
-                filled.push_str(&one_line(&self.value_of(placeholder.trim())));
-                filled.push_str(rest);
-            }
-            Ok(filled)
-        };
-        template.filled(&fill)
+        // Only the template's own text can name a variable, so an alert cannot reveal a secret.
+        template
+            .filled(|text| fill_in(text, environment), |name| one_line(&self.value_of(name)))
+            .map_err(|why| NotifyError::Failed(format!("the template {why}")))
     }
 
     fn value_of(&self, placeholder: &str) -> String {

@@ -186,10 +186,11 @@ impl Printer {
         if self.format != Format::Json {
             return self.text(&navarch_host::plain_text(yaml));
         }
-        let value = navarch_host::from_yaml::<Value>(yaml).map_err(|error| {
-            Failure::refused(format!("cannot convert the file to JSON: {error}"))
-        })?;
-        self.value(&value)
+        let report = navarch_config::Report::new("the file", yaml);
+        let Some(document) = navarch_config::parse_document(&report, yaml) else {
+            return Err(Failure::refused(format!("cannot convert to JSON: {}", report.refuse())));
+        };
+        self.value(&document.to_json())
     }
 
     /// Prints one item of a stream, as a line of JSON or as a YAML document.

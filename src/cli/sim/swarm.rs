@@ -50,8 +50,8 @@ struct Summary {
 impl SwarmArguments {
     pub(super) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
         if let Some(file) = &self.replay {
-            let (name, bytes) = read_limited(file, SCENARIO_LIMIT)?;
-            let scenario = Scenario::from_yaml(&String::from_utf8_lossy(&bytes))
+            let (name, text) = read_limited(file, SCENARIO_LIMIT)?;
+            let scenario = Scenario::from_yaml(&text)
                 .map_err(|error| Failure::usage(format!("{name}: {error}")))?;
             return replay(scenario, invocation).await;
         }

@@ -112,10 +112,9 @@ impl ImportArguments {
 }
 
 fn read(file: &Path) -> Result<Listing, Failure> {
-    let (name, bytes) = read_limited(file, LISTING_LIMIT)?;
+    let (name, text) = read_limited(file, LISTING_LIMIT)?;
     // Invalid UTF-8 is tolerated, because an InfiniBand node description may contain any bytes.
-    Listing::parse(&String::from_utf8_lossy(&bytes))
-        .map_err(|error| Failure::usage(format!("cannot import {name}: {error}")))
+    Listing::parse(&text).map_err(|error| Failure::usage(format!("cannot import {name}: {error}")))
 }
 
 /// Sends the imported switch paths, and returns the number of nodes whose path changed.

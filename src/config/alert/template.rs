@@ -21,26 +21,52 @@ impl AlertTemplate {
         let text = if text.trim().is_empty() { DEFAULT_TEMPLATE } else { text };
         let value: Value =
             serde_json::from_str(text).map_err(|error| format!("is not valid JSON: {error}"))?;
-        let check = |text: &str| match text.split("{{").skip(1).find_map(unknown) {
-            None => Ok(text.to_owned()),
-            Some(name) => Err(format!(
-                "`{{{{{name}}}}}` is not a placeholder; valid placeholders are {}",
-                PLACEHOLDERS.map(|name| format!("{{{{{name}}}}}")).join(", ")
-            )),
+        let check = |text: &str| {
+            expand(text, &|_| Ok(String::new()), &|_| String::new())?;
+            Ok(text.to_owned())
         };
         each_text(value, &check).map(Self)
     }
 
-    /// Returns the template's JSON with `change` applied to every string value.
-    pub fn filled<E>(&self, change: &impl Fn(&str) -> Result<String, E>) -> Result<Value, E> {
-        each_text(self.0.clone(), change)
+    /// Returns the template's JSON, with each placeholder replaced by `value_of` its name, and the
+    /// text between placeholders by the result of `literal`.
+    ///
+    /// # Errors
+    ///
+    /// Returns the first error of `literal`.
+    pub fn filled(
+        &self,
+        literal: impl Fn(&str) -> Result<String, String>,
+        value_of: impl Fn(&str) -> String,
+    ) -> Result<Value, String> {
+        each_text(self.0.clone(), &|text| expand(text, &literal, &value_of))
     }
 }
 
-/// Returns the name of the placeholder at the start of `part` if it is unknown or unterminated.
-fn unknown(part: &str) -> Option<String> {
-    let name = part.split_once("}}").map_or(part, |(name, _)| name).trim();
-    (!PLACEHOLDERS.contains(&name) || !part.contains("}}")).then(|| name.to_owned())
+/// Expands one string of a template. Fails for a placeholder that is unknown or unterminated.
+fn expand(
+    text: &str,
+    literal: &impl Fn(&str) -> Result<String, String>,
+    value_of: &impl Fn(&str) -> String,
+) -> Result<String, String> {
+    let mut parts = text.split("{{");
+    let mut expanded = literal(parts.next().unwrap_or_default())?;
+    for part in parts {
+        match part.split_once("}}") {
+            Some((name, rest)) if PLACEHOLDERS.contains(&name.trim()) => {
+                expanded.push_str(&value_of(name.trim()));
+                expanded.push_str(&literal(rest)?);
+            }
+            unknown => {
+                return Err(format!(
+                    "`{{{{{}}}}}` is not a placeholder; valid placeholders are {}",
+                    unknown.map_or(part, |(name, _)| name).trim(),
+                    PLACEHOLDERS.map(|name| format!("{{{{{name}}}}}")).join(", ")
+                ));
+            }
+        }
+    }
+    Ok(expanded)
 }
 
 /// Applies `change` to every string value in `value`. Object keys are unchanged.

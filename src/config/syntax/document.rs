@@ -5,9 +5,11 @@ use serde::{
     Deserialize, Deserializer,
     de::{MapAccess, SeqAccess, Visitor},
 };
+use serde_json::{Number, Value as Json};
 use serde_saphyr::{
-    DefaultMessageFormatter, DuplicateKeyPolicy, Location, MessageFormatter as _,
-    NonFiniteFloatPolicy, Options, Spanned,
+    DefaultMessageFormatter, DuplicateKeyPolicy, Error, ExternalMessageSource, Location,
+    MessageFormatter as _, NonFiniteFloatPolicy, Options, Spanned, budget::BudgetBreach,
+    granit_parser::ErrorKind,
 };
 
 use super::problem::Report;
@@ -24,6 +26,29 @@ pub struct Node {
     pub value: Value,
     /// Byte range of the value. For an alias, this is the range of the alias itself.
     pub span: Range<usize>,
+}
+
+impl Node {
+    /// Converts the value to JSON. A number that JSON readers cannot hold, such as an ID of more than
+    /// 64 bits, becomes a string with its spelling in the file.
+    pub fn to_json(&self) -> Json {
+        match &self.value {
+            Value::Null => Json::Null,
+            Value::Scalar { kind, text } => {
+                let typed = match *kind {
+                    Kind::Flag(flag) => Some(Json::Bool(flag)),
+                    Kind::Whole(whole) => Number::from_i128(whole).map(Json::Number),
+                    Kind::Number(number) => Number::from_f64(number).map(Json::Number),
+                    Kind::Text => None,
+                };
+                typed.unwrap_or_else(|| Json::String(text.clone()))
+            }
+            Value::List(items) => items.iter().map(Self::to_json).collect(),
+            Value::Map(entries) => {
+                entries.iter().map(|entry| (entry.key.clone(), entry.node.to_json())).collect()
+            }
+        }
+    }
 }
 
 /// The content of a [`Node`].
@@ -67,18 +92,21 @@ pub fn parse(report: &Report, text: &str) -> Option<Node> {
         Ok(raw) => Some(raw.finish(report)),
         Err(error) => {
             let mut span = error.location().map_or(0..0, |location| span_of(&location, text.len()));
-            let mut message = DefaultMessageFormatter.format_message(&error).into_owned();
             // Point a tab error at the tab itself. The parser points to the start of the preceding
             // value, which may be several lines earlier.
-            if message.contains("found a tab")
+            if let Error::ExternalMessage { source, .. } = &error
+                && let ExternalMessageSource::Parser(cause) = &**source
+                && matches!(cause.kind(), ErrorKind::TabInPlainScalar)
                 && let Some(tab) = text.get(span.start..).and_then(|rest| rest.find('\t'))
             {
                 span = span.start + tab..span.start + tab + 1;
             }
-            if message.contains("breached: Documents") {
-                message =
-                    "the file has several documents; remove the `---` between them".to_owned();
-            }
+            let message = match &error {
+                Error::Budget { breach: BudgetBreach::Documents { .. }, .. } => {
+                    "the file has several documents; remove the `---` between them".into()
+                }
+                error => DefaultMessageFormatter.format_message(error),
+            };
             let hint = invisible_character(text).unwrap_or_default();
             report.problem("", span, format!("not usable as YAML: {message}{hint}"));
             None
@@ -294,6 +322,25 @@ mod tests {
             ]
         );
         assert_eq!(report.slice(&entries(&node)[1].key_span), "bb");
+    }
+
+    #[test]
+    fn yaml_integer_above_64_bits_becomes_a_json_string_with_all_its_digits() {
+        let text = "\u{feff}# ü\r\nids: [&a 18446744073709551616, *a, 0x1ffffffffffffffff, \
+                    -9223372036854775809, 18446744073709551615, -9223372036854775808]\r\n\
+                    others: [true, 1.5, '7', ~]\r\n";
+        let expected = serde_json::json!({
+            "ids": [
+                "18446744073709551616",
+                "18446744073709551616",
+                "0x1ffffffffffffffff",
+                "-9223372036854775809",
+                u64::MAX,
+                i64::MIN
+            ],
+            "others": [true, 1.5, "7", null],
+        });
+        assert_eq!(tree(text).0.to_json(), expected);
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use jiff::fmt::friendly::{FractionalUnit, Spacing, SpanPrinter};
 use navarch_util::excerpt;
 
 /// Maximum duration: ten years.
@@ -74,25 +75,9 @@ pub fn parse_duration(text: &str) -> Result<Duration, DurationError> {
 
 /// Formats milliseconds as a Go-style duration, omitting zero components: `1h30m`, `1.5s`, `0s`.
 pub fn format_millis(millis: u64) -> String {
-    let (hours, minutes) = (millis / 3_600_000, millis / 60_000 % 60);
-    let (seconds, rest) = (millis / 1_000 % 60, millis % 1_000);
-    if millis < 1_000 && millis > 0 {
-        return format!("{millis}ms");
-    }
-    let mut text = String::new();
-    if hours > 0 {
-        text.push_str(&format!("{hours}h"));
-    }
-    if minutes > 0 {
-        text.push_str(&format!("{minutes}m"));
-    }
-    if rest > 0 {
-        let fraction = format!("{rest:03}");
-        text.push_str(&format!("{seconds}.{}s", fraction.trim_end_matches('0')));
-    } else if seconds > 0 || text.is_empty() {
-        text.push_str(&format!("{seconds}s"));
-    }
-    text
+    let fraction = (millis >= 1_000).then_some(FractionalUnit::Second);
+    let printer = SpanPrinter::new().spacing(Spacing::None).fractional(fraction);
+    printer.unsigned_duration_to_string(&Duration::from_millis(millis))
 }
 
 /// Parses a duration into nanoseconds, saturating far above [`MAX_MS`]. Returns `None` if the text
@@ -204,6 +189,9 @@ mod tests {
             (3_600_000, "1h"),
             (61_050, "1m1.05s"),
             (60_500, "1m0.5s"),
+            (3_600_001, "1h0.001s"),
+            (3_605_000, "1h5s"),
+            (315_360_000_000, "87600h"),
         ] {
             assert_eq!(format_millis(millis), text);
             assert_eq!(parse_duration(text), Ok(Duration::from_millis(millis)));

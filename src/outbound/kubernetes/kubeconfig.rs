@@ -75,7 +75,7 @@ impl Kubeconfig {
     ///
     /// Returns a message with the remedy. It never quotes a secret.
     pub fn load(path: &Path, context: &str, ignored: &mut IgnoredKeys) -> Result<Self, String> {
-        let text = FileLimit::DEFAULT.read(path).map_err(|error| {
+        let text = FileLimit::DEFAULT.read_lossy_text(path).map_err(|error| {
             format!("{}: {error}; every replica needs this kubeconfig", path.display())
         })?;
         let (context, mut cluster, mut user) = File::select(&text, context).map_err(|why| {

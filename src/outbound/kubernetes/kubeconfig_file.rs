@@ -72,9 +72,9 @@ pub(super) struct Exec {
 impl File {
     /// Returns the context `name`, or the current one, with its cluster and its user. Of several YAML
     /// documents, the first that has an entry wins. The error follows the file's name in a message.
-    pub(super) fn select(bytes: &[u8], name: &str) -> Result<(Context, Cluster, User), String> {
+    pub(super) fn select(text: &str, name: &str) -> Result<(Context, Cluster, User), String> {
         // The parser's error is dropped, because it may quote a line that contains a token.
-        let files = navarch_host::from_yaml_documents::<Self>(&decoded(bytes)).ok();
+        let files = navarch_host::from_yaml_documents::<Self>(text).ok();
         let files = files.filter(|files| files.iter().any(|file| file.contexts.is_some()));
         let mut files = files.ok_or("is not a valid kubeconfig")?;
         let current = files.iter_mut().find_map(|file| file.current_context.take());
@@ -99,13 +99,4 @@ fn find<T: Default>(
     let mut entries = files.iter_mut().filter_map(|file| list(file).take()).flatten();
     let entry = entries.find(|entry| entry.name == name);
     Ok(entry.ok_or_else(|| format!("has no {what} {name:?}"))?.value.unwrap_or_default())
-}
-
-/// Decodes UTF-8, or the UTF-16 that a redirection in Windows PowerShell writes.
-fn decoded(bytes: &[u8]) -> String {
-    match bytes {
-        [0xff, 0xfe, units @ ..] => String::from_utf16le_lossy(units),
-        [0xfe, 0xff, units @ ..] => String::from_utf16be_lossy(units),
-        _ => String::from_utf8_lossy(bytes).trim_start_matches('\u{feff}').to_owned(),
-    }
 }

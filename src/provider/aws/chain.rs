@@ -202,8 +202,8 @@ impl Chain {
     fn files(&self) -> Result<Files, ProviderError> {
         let [config, credentials] = self.paths().map(|path| {
             let Some(path) = path else { return Ok(String::new()) };
-            match FileLimit::DEFAULT.read(&path) {
-                Ok(bytes) => Ok(unindented(&String::from_utf8_lossy(&bytes))),
+            match FileLimit::DEFAULT.read_lossy_text(&path) {
+                Ok(text) => Ok(unindented(&text)),
                 // A file in an inaccessible directory counts as missing, because system services
                 // often cannot access their home directory.
                 Err(error) if error.kind() == io::ErrorKind::NotFound || !path.exists() => {
@@ -235,11 +235,10 @@ impl Files {
     }
 }
 
-/// Removes a byte order mark and the indentation of a section's settings. The CLI accepts indented
-/// settings, but the SDK takes them for the continuation of a value.
+/// Removes the indentation of a section's settings. The CLI accepts indented settings,
+/// but the SDK takes them for the continuation of a value.
 fn unindented(text: &str) -> String {
     let mut indent = None;
-    let text = navarch_host::plain_text(text);
     let lines = text.lines().map(|line| {
         let trimmed = line.trim_start();
         let own = line.len() - trimmed.len();
@@ -270,8 +269,7 @@ async fn provide(
 }
 
 fn failed(source: &str, error: &dyn std::error::Error) -> ProviderError {
-    let cause = causes(error).replace("an error occurred while loading credentials: ", "");
-    let cause = quote_up_to(cause.as_bytes(), 600);
+    let cause = quote_up_to(causes(error).as_bytes(), 600);
     ProviderError::Unauthorized(format!("cannot get AWS credentials from {source}: {cause}"))
 }
 

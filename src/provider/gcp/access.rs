@@ -198,8 +198,8 @@ fn default_file(environment: &Environment) -> Option<String> {
 }
 
 fn read(path: &str) -> Result<Source, String> {
-    let bytes = FileLimit::DEFAULT.read(path).map_err(|error| format!("{path}: {error}"))?;
-    let text = String::from_utf8_lossy(&bytes);
+    let text =
+        FileLimit::DEFAULT.read_lossy_text(path).map_err(|error| format!("{path}: {error}"))?;
     parse(&text, path)
 }
 
@@ -207,8 +207,7 @@ fn parse(text: &str, path: &str) -> Result<Source, String> {
     let wrong = |error: String| {
         format!("{path} is not a Google Cloud credentials file: {}", quote(error.as_bytes()))
     };
-    let file: Value = serde_json::from_str(text.trim_start_matches('\u{feff}'))
-        .map_err(|error| wrong(error.to_string()))?;
+    let file: Value = serde_json::from_str(text).map_err(|error| wrong(error.to_string()))?;
     match Federation::of(&file) {
         Some(federation) => Ok(Source::Federated(federation)),
         None => serde_json::from_value(file).map_err(|error| wrong(error.to_string())),

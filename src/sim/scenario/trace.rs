@@ -143,13 +143,12 @@ impl Trace {
     /// Reads a trace file. An error is a message that names the file.
     pub(crate) fn load(path: &Path) -> Result<Self, String> {
         let name = path.display();
-        let bytes =
-            FILE_LIMIT.read(path).map_err(|error| format!("cannot read {name}: {error}"))?;
-        Self::parse(&bytes).map_err(|problem| format!("{name}: {problem}"))
+        let text =
+            FILE_LIMIT.read_text(path).map_err(|error| format!("cannot read {name}: {error}"))?;
+        Self::parse(text.as_bytes()).map_err(|problem| format!("{name}: {problem}"))
     }
 
     pub(crate) fn parse(bytes: &[u8]) -> Result<Self, String> {
-        let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
         let events: Vec<Event> = serde_json::from_slice(bytes)
             .map_err(|error| format!("{error}; a trace is a JSON list of fault events"))?;
         let mut timed = Vec::new();
@@ -321,7 +320,9 @@ mod tests {
             ("b", 7.0, "start", "kernel panic"),
             ("b", 7.031_25, "end", "kernel panic"),
         ]);
-        let trace = Trace::parse(format!("\u{feff}{text}\r\n").as_bytes()).unwrap();
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, format!("\u{feff}{text}\r\n")).unwrap();
+        let trace = Trace::load(file.path()).unwrap();
         let row = |one: &Outage| {
             (one.machine, one.from_ms, one.until_ms, one.kind().symptom, one.kind().fixed_by)
         };

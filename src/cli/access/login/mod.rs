@@ -154,12 +154,10 @@ fn read_jwt(path: &Path) -> Result<String, Failure> {
     let failed = |why: String| Failure::usage(format!("--jwt-file {}: {why}", path.display()));
     let limit = navarch_identity::MAX_TOKEN_BYTES;
     let file_limit = FileLimit::bytes(limit as u64, "check that it contains only an ID token");
-    let (_, bytes) = crate::file_argument::read_limited(path, file_limit)?;
-    let text = String::from_utf8(bytes)
-        .map_err(|_| failed("the file is not UTF-8 text; save it as UTF-8".to_owned()))?;
-    let token: String = text.trim_start_matches('\u{feff}').split_whitespace().collect();
-    if token.is_empty() {
-        return Err(failed(format!("expected an ID token of 1 to {limit} bytes")));
+    let (_, text) = crate::file_argument::read_limited(path, file_limit)?;
+    let token: String = text.split_whitespace().collect();
+    if token.is_empty() || !token.is_ascii() {
+        return Err(failed(format!("expected an ID token of 1 to {limit} ASCII characters")));
     }
     Ok(token)
 }

@@ -37,10 +37,9 @@ pub(super) fn read(arguments: &[String]) -> Result<Vec<PolicyInput>, Failure> {
     for argument in arguments {
         let (source, text) = match argument.strip_prefix('@') {
             Some(file) => (file.to_owned(), read_file(file)?),
-            None => ("--event".to_owned(), argument.clone()),
+            None => ("--event".to_owned(), navarch_host::plain_text(argument)),
         };
-        let value: Value = serde_json::from_str(text.trim_start_matches('\u{feff}'))
-            .map_err(|error| wrong(&source, &error))?;
+        let value: Value = serde_json::from_str(&text).map_err(|error| wrong(&source, &error))?;
         let values = match value {
             Value::Array(values) => values,
             value => vec![value],
