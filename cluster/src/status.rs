@@ -1,4 +1,4 @@
-use std::{fmt, time::Duration};
+use std::time::Duration;
 
 use openraft::{Instant as _, ServerState, async_runtime::watch::WatchReceiver as _};
 
@@ -93,7 +93,8 @@ pub struct ReplicaStatus {
 }
 
 /// A replica's Raft role.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Role {
     /// Accepts proposals and replicates the log.
     Leader,
@@ -101,16 +102,6 @@ pub enum Role {
     Follower,
     /// Stores the log but does not vote.
     Learner,
-}
-
-impl fmt::Display for Role {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(match self {
-            Self::Leader => "leader",
-            Self::Follower => "follower",
-            Self::Learner => "learner",
-        })
-    }
 }
 
 pub(crate) fn status(context: &Context) -> GroupStatus {

@@ -186,7 +186,7 @@ mod tests {
     #[test]
     fn declarations_agree_with_provider_types_launch_options_and_versions() {
         for name in PROVIDER.infos().flat_map(|key| key.types) {
-            assert!(ProviderType::from_name(name).is_some(), "{name}");
+            assert!(name.parse::<ProviderType>().ok().is_some(), "{name}");
         }
         assert_eq!(LAUNCH.names(), navarch_fleet::LAUNCH_OPTIONS);
         let versions = EXPECT.infos().filter(|key| key.is_option).map(|key| key.name);

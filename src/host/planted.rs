@@ -9,7 +9,8 @@ pub const VARIABLE: &str = "NAVARCH_PLANTED_BUG";
 pub const POSSIBLE: bool = cfg!(feature = "planted-bugs");
 
 /// A deliberate bug that a test build can enable.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Bug {
     /// The log acknowledges entries before syncing them.
     SkipSync,
@@ -38,15 +39,8 @@ impl Bug {
     ];
 
     /// Returns the bug's name as used in [`VARIABLE`].
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::SkipSync => "skip-sync",
-            Self::DropFence => "drop-fence",
-            Self::CountOnlyRegistered => "count-only-registered",
-            Self::ForgetRequestTable => "forget-request-table",
-            Self::BuyBeforeIntent => "buy-before-intent",
-            Self::NodeClockExpiry => "node-clock-expiry",
-        }
+    pub fn name(self) -> &'static str {
+        self.into()
     }
 }
 

@@ -1,35 +1,27 @@
 //! The CPU architectures of instance types and of agent builds.
 
-use std::fmt;
-
 use navarch_config::ProviderType;
 
 /// A CPU architecture.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display, strum::EnumString)]
 pub(crate) enum Architecture {
+    #[strum(to_string = "amd64", serialize = "x86_64")]
     X86,
+    #[strum(to_string = "arm64", serialize = "aarch64")]
     Arm,
 }
 
 impl Architecture {
     /// Returns the architecture of this binary, which replicas serve to new machines.
     pub(crate) fn of_replica() -> Option<Self> {
-        Self::named(std::env::consts::ARCH)
+        std::env::consts::ARCH.parse().ok()
     }
 
     /// Returns the architecture of a package whose file is named `NAME_VERSION_ARCHITECTURE.deb`.
     /// Source: dpkg-name(1).
     pub(crate) fn of_package(url: &str) -> Option<Self> {
         let path = url.split(['?', '#']).next()?;
-        Self::named(path.strip_suffix(".deb")?.rsplit(['_', '-']).next()?)
-    }
-
-    fn named(name: &str) -> Option<Self> {
-        match name {
-            "x86_64" | "amd64" => Some(Self::X86),
-            "aarch64" | "arm64" => Some(Self::Arm),
-            _ => None,
-        }
+        path.strip_suffix(".deb")?.rsplit(['_', '-']).next()?.parse().ok()
     }
 
     /// Returns the architecture of a provider's instance type, if its name shows it. Sources for
@@ -62,15 +54,6 @@ impl Architecture {
 fn is_graviton(family: &str) -> bool {
     let options = family.rsplit_once(|one: char| one.is_ascii_digit());
     family == "a1" || options.is_some_and(|(_, options)| options.starts_with('g'))
-}
-
-impl fmt::Display for Architecture {
-    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        out.write_str(match self {
-            Self::X86 => "amd64",
-            Self::Arm => "arm64",
-        })
-    }
 }
 
 #[cfg(test)]

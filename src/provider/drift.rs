@@ -6,7 +6,7 @@ use navarch_config::ProviderType;
 use navarch_fleet::{FleetState, Instance, machine_settings};
 use navarch_proto::fleet::{FleetSpec, PoolProvider, PoolSpec, ProviderSpec};
 
-use super::kind::{native_name, type_of};
+use super::catalogue::{provider_type, type_of};
 
 /// Returns the instance type that a pool configures for one provider, before any name mapping.
 pub fn wanted_type<'a>(pool: &'a PoolSpec, entry: &'a PoolProvider) -> &'a str {
@@ -20,7 +20,7 @@ pub fn instance_type<'a>(
     spec: &ProviderSpec,
 ) -> Result<&'a str, String> {
     let kind = type_of(spec).map_err(|error| error.to_string())?;
-    native_name(kind, wanted_type(pool, entry)).map_err(|error| error.to_string())
+    provider_type(kind, wanted_type(pool, entry)).map_err(|error| error.to_string())
 }
 
 /// Suffix that marks an instance type as a spot instance.

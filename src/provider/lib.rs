@@ -19,7 +19,6 @@
 //! | `lambda`, `aws`, `gcp` | Native cloud APIs |
 //! | `static_hosts` | Existing hosts, managed over SSH |
 //! | `docker`, `kubernetes` | Containers and Pods, with shared code in `container.rs` |
-//! | `kind.rs` | Maps the configured provider types to the catalogue |
 //! | `cloud.rs`, `call_kind.rs` | The shared HTTP client: bounded time and size, no redirects |
 //! | `user_data` | The script that new machines run on first boot |
 //! | `join_key` | The credential with which a new machine registers |
@@ -61,7 +60,6 @@ mod error;
 mod gcp;
 mod guarded;
 mod instance_type;
-mod kind;
 mod kubernetes;
 mod lambda;
 #[cfg(test)]

@@ -1,4 +1,4 @@
-use std::{collections::BTreeMap, fmt};
+use std::collections::BTreeMap;
 
 use serde::{Deserialize, Deserializer, Serialize, de::DeserializeOwned};
 
@@ -63,8 +63,9 @@ where
 }
 
 /// The lifecycle state of a machine.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, Serialize, Deserialize, strum::Display)]
 #[serde(rename_all = "lowercase")]
+#[strum(serialize_all = "kebab-case")]
 pub enum MachineState {
     /// The machine has been launched but is not running yet.
     Provisioning,
@@ -83,17 +84,6 @@ impl MachineState {
             Self::Provisioning | Self::Running => true,
             Self::Terminating | Self::Terminated => false,
         }
-    }
-}
-
-impl fmt::Display for MachineState {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(match self {
-            Self::Provisioning => "provisioning",
-            Self::Running => "running",
-            Self::Terminating => "terminating",
-            Self::Terminated => "terminated",
-        })
     }
 }
 

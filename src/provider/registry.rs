@@ -15,14 +15,13 @@ pub use super::environment::Environment;
 use super::{
     CustomProviders, Provider,
     aws::AwsProvider,
-    catalogue::{ProviderKind, UnknownKind},
+    catalogue::{UnknownKind, type_of},
     cloud::Caller,
     docker::DockerProvider,
     fake::{AgentLauncher, CloudOptions, FakeProvider},
     gcp::GcpProvider,
     guarded::Guarded,
     http::{HttpOptions, HttpOptionsError, HttpProvider},
-    kind::type_of,
     kubernetes::KubernetesProvider,
     lambda::LambdaProvider,
     static_hosts::StaticProvider,
@@ -58,14 +57,6 @@ pub enum BuildError {
         provider: String,
         /// The error that names the unknown type.
         source: UnknownKind,
-    },
-    /// The type is known but not included in this build. All types are currently included.
-    #[error("provider {provider:?}: this build has no provider of type {kind}; use http or fake")]
-    NotBuilt {
-        /// The provider's configured name.
-        provider: String,
-        /// The unsupported provider type.
-        kind: ProviderKind,
     },
     /// In-process simulated machines are configured for a group with several voters. A failover
     /// would lose them.

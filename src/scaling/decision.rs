@@ -18,7 +18,8 @@ pub struct Decision {
 const HOLDING: &str = ": holding ";
 
 /// The cause of a scaling decision.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Cause {
     /// Metrics are missing, so the target is unchanged.
     NoData,
@@ -42,16 +43,7 @@ pub enum Cause {
 impl Cause {
     /// Returns the cause's name as recorded in the log.
     pub fn as_str(self) -> &'static str {
-        match self {
-            Self::NoData => "no-data",
-            Self::Steady => "steady",
-            Self::Limits => "limits",
-            Self::Repair => "repair",
-            Self::Demand => "demand",
-            Self::AtLimit => "at-limit",
-            Self::Cooldown => "cooldown",
-            Self::ByHand => "by-hand",
-        }
+        self.into()
     }
 }
 

@@ -3,7 +3,8 @@ use std::time::Duration;
 use serde::{Serialize, Serializer};
 
 /// The reason that a job's GPUs are doing no useful work.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "snake_case")]
 pub enum Cause {
     /// The control plane has not detected the failure yet.
     Detection,
@@ -34,15 +35,7 @@ impl Cause {
     ];
 
     pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::Detection => "detection",
-            Self::Drain => "drain",
-            Self::Decision => "decision",
-            Self::PurchaseOrRepair => "purchase_or_repair",
-            Self::Boot => "boot",
-            Self::Restart => "restart",
-            Self::Checkpoint => "checkpoint",
-        }
+        self.into()
     }
 }
 

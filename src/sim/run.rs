@@ -1,4 +1,4 @@
-use std::{collections::BTreeMap, fmt};
+use std::collections::BTreeMap;
 
 use navarch_proto::api::FleetEvent;
 use serde::Serialize;
@@ -22,22 +22,14 @@ const SAMPLES: u64 = 600;
 const EXCERPT: usize = 300;
 
 /// The mode in which a scenario runs.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, strum::Display)]
 #[serde(rename_all = "lowercase")]
+#[strum(serialize_all = "kebab-case")]
 pub enum Mode {
     /// In this process, on a fake clock.
     Fast,
     /// Against a real replica group, in real time.
     Live,
-}
-
-impl fmt::Display for Mode {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(match self {
-            Self::Fast => "fast",
-            Self::Live => "live",
-        })
-    }
 }
 
 /// The results of running a scenario.

@@ -4,7 +4,8 @@ use super::{EffectCheck, Fault, InjectOutcome, TestCluster};
 use crate::error::ChaosError;
 
 /// The replicas that a fault targets.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum KillTarget {
     /// The current leader.
     Leader,
@@ -19,12 +20,7 @@ pub enum KillTarget {
 impl KillTarget {
     /// Returns the suffix that names this target in a fault's name.
     pub fn word(self) -> &'static str {
-        match self {
-            Self::Leader => "leader",
-            Self::Follower => "follower",
-            Self::Majority => "majority",
-            Self::All => "all",
-        }
+        self.into()
     }
 
     /// Returns the indices of the running replicas that match this target.

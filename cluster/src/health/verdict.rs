@@ -19,7 +19,8 @@ const STALL_LIMIT: Duration = Duration::from_secs(5);
 const SUCCESSOR_SPEEDUP: u32 = 4;
 
 /// The health of one replica. Only the leader knows that of other replicas.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::EnumString, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum ReplicaState {
     /// The replica can be reached, stores writes, and has nearly all committed entries.
     Live,
@@ -37,19 +38,12 @@ impl ReplicaState {
     /// Returns a replica's reported state. A state that only a later release knows is read as
     /// unknown.
     pub fn of(replica: &api::ReplicaInfo) -> Self {
-        let known = [Self::Live, Self::Behind, Self::Unhealthy, Self::Unreachable];
-        known.into_iter().find(|state| state.as_str() == replica.state).unwrap_or(Self::Unknown)
+        replica.state.parse().unwrap_or(Self::Unknown)
     }
 
     /// Returns the state's name in the API.
     pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Live => "live",
-            Self::Behind => "behind",
-            Self::Unhealthy => "unhealthy",
-            Self::Unreachable => "unreachable",
-            Self::Unknown => "unknown",
-        }
+        self.into()
     }
 }
 

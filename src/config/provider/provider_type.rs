@@ -6,7 +6,10 @@ use navarch_proto::fleet::ProviderSpec;
 pub const LAMBDA_URL: &str = "https://cloud.lambda.ai";
 
 /// The value of a provider's `type` key.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, strum::Display, strum::EnumString, strum::IntoStaticStr,
+)]
+#[strum(serialize_all = "kebab-case")]
 pub enum ProviderType {
     /// Simulated machines.
     Fake,
@@ -30,7 +33,6 @@ pub enum ProviderType {
 
 /// The properties of one provider type.
 pub(crate) struct Properties {
-    name: &'static str,
     pub(crate) required: Option<RequiredKey>,
     secret: Secret,
     pub(crate) ssh_keys: SshKeys,
@@ -76,7 +78,6 @@ pub(crate) enum Location {
 }
 
 const DEFAULTS: Properties = Properties {
-    name: "",
     required: None,
     secret: Secret::Token,
     ssh_keys: SshKeys::Any,
@@ -85,12 +86,11 @@ const DEFAULTS: Properties = Properties {
     installs_agent: false,
 };
 
-const FAKE: Properties = Properties { name: "fake", ..DEFAULTS };
+const FAKE: Properties = DEFAULTS;
 
-const HTTP: Properties = Properties { name: "http", required: Some(RequiredKey::Url), ..DEFAULTS };
+const HTTP: Properties = Properties { required: Some(RequiredKey::Url), ..DEFAULTS };
 
 const LAMBDA: Properties = Properties {
-    name: "lambda",
     secret: Secret::ApiKey { default_variable: "LAMBDA_API_KEY", default_url: LAMBDA_URL },
     ssh_keys: SshKeys::ExactlyOne,
     location: Location::Region,
@@ -99,7 +99,6 @@ const LAMBDA: Properties = Properties {
 };
 
 const GCP: Properties = Properties {
-    name: "gcp",
     secret: Secret::Fixed("GOOGLE_APPLICATION_CREDENTIALS"),
     location: Location::Zone,
     zones_start_with_region: true,
@@ -108,7 +107,6 @@ const GCP: Properties = Properties {
 };
 
 const AWS: Properties = Properties {
-    name: "aws",
     secret: Secret::Fixed("AWS_SECRET_ACCESS_KEY"),
     ssh_keys: SshKeys::AtMostOne,
     zones_start_with_region: true,
@@ -116,28 +114,16 @@ const AWS: Properties = Properties {
     ..DEFAULTS
 };
 
-const STATIC: Properties = Properties {
-    name: "static",
-    required: Some(RequiredKey::Hosts),
-    installs_agent: true,
-    ..DEFAULTS
-};
+const STATIC: Properties =
+    Properties { required: Some(RequiredKey::Hosts), installs_agent: true, ..DEFAULTS };
 
-const DOCKER: Properties = Properties {
-    name: "docker",
-    required: Some(RequiredKey::Image),
-    installs_agent: true,
-    ..DEFAULTS
-};
+const DOCKER: Properties =
+    Properties { required: Some(RequiredKey::Image), installs_agent: true, ..DEFAULTS };
 
-const KUBERNETES: Properties = Properties {
-    name: "kubernetes",
-    required: Some(RequiredKey::Image),
-    installs_agent: true,
-    ..DEFAULTS
-};
+const KUBERNETES: Properties =
+    Properties { required: Some(RequiredKey::Image), installs_agent: true, ..DEFAULTS };
 
-const CUSTOM: Properties = Properties { name: "custom", ..DEFAULTS };
+const CUSTOM: Properties = DEFAULTS;
 
 impl ProviderType {
     /// All provider types, in the order in which messages list them.
@@ -169,16 +155,12 @@ impl ProviderType {
 
     /// Returns the type of a provider, or `None` if this binary does not know the type.
     pub fn of(spec: &ProviderSpec) -> Option<Self> {
-        Self::from_name(&spec.r#type)
-    }
-
-    pub(crate) fn from_name(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|kind| kind.name() == name)
+        spec.r#type.parse().ok()
     }
 
     /// Returns the name under which the type is configured and stored.
     pub fn name(self) -> &'static str {
-        self.properties().name
+        self.into()
     }
 
     /// Returns the environment variable that holds the provider's credential, or an empty string

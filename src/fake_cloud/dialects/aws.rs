@@ -12,7 +12,7 @@ use axum::{
 };
 use base64::{Engine as _, engine::general_purpose::STANDARD};
 use navarch_provider::{
-    InstanceType, Machine, MachineState, OrderSpec, catalogue::ProviderKind, labels, signed_by,
+    InstanceType, Machine, MachineState, OrderSpec, catalogue::ProviderType, labels, signed_by,
 };
 
 use super::{
@@ -237,7 +237,7 @@ async fn reboot(
 }
 
 async fn types(service: &Service, request_info: RequestInfo) -> Result<String, Refused> {
-    let types = native::types(service, request_info, ProviderKind::Aws).await?;
+    let types = native::types(service, request_info, ProviderType::Aws).await?;
     let type_items = types
         .iter()
         .filter(|one| one.available)

@@ -12,7 +12,7 @@ use axum::{
 };
 use navarch_host::Mutex;
 use navarch_provider::{
-    InstanceType, Machine, MachineState, OrderSpec, catalogue::ProviderKind, label_value, labels,
+    InstanceType, Machine, MachineState, OrderSpec, catalogue::ProviderType, label_value, labels,
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -255,7 +255,7 @@ async fn types(
 ) -> Response {
     let listed = async {
         admit(&service, &headers)?;
-        let types = native::types(&service, request_info, ProviderKind::Gcp).await?;
+        let types = native::types(&service, request_info, ProviderType::Gcp).await?;
         let types: Vec<_> = types.iter().filter(|one| one.available).map(offer).collect();
         Ok(json!({ "items": { "zones/us-central1-a": { "machineTypes": types } } }))
     };

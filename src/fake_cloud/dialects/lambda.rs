@@ -11,7 +11,7 @@ use axum::{
     routing::{get, post},
 };
 use navarch_provider::{
-    InstanceType, Machine, MachineState, OrderSpec, catalogue::ProviderKind, labels,
+    InstanceType, Machine, MachineState, OrderSpec, catalogue::ProviderType, labels,
 };
 use serde::Deserialize;
 use serde_json::{Value, json};
@@ -169,7 +169,7 @@ async fn types(
 ) -> Response {
     let listed = async {
         admit(&service, &headers)?;
-        let types = native::types(&service, request_info, ProviderKind::Lambda).await?;
+        let types = native::types(&service, request_info, ProviderType::Lambda).await?;
         let offers = types.iter().map(|one| (one.name.clone(), offer(one)));
         Ok(json!(offers.collect::<BTreeMap<_, _>>()))
     };

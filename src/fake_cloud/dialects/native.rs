@@ -6,7 +6,7 @@ use axum::{
 };
 use navarch_provider::{
     InstanceType, Machine, OrderSpec,
-    catalogue::{ProviderKind, provider_type},
+    catalogue::{ProviderType, provider_type},
 };
 use secrecy::ExposeSecret as _;
 use serde::{Deserialize, de::DeserializeOwned};
@@ -143,7 +143,7 @@ pub(super) async fn list_all(
 pub(super) async fn types(
     service: &Service,
     request_info: RequestInfo,
-    kind: ProviderKind,
+    kind: ProviderType,
 ) -> Result<Vec<InstanceType>, Refused> {
     let types: Vec<InstanceType> =
         read(instances::types(State(service.clone()), request_info).await).await?;

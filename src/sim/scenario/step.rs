@@ -191,7 +191,7 @@ impl fmt::Display for Step {
                 write!(formatter, "end the capacity outage at provider {outage}")
             }
             Self::CloudFault { provider, fault: Some(fault) } => {
-                write!(formatter, "inject a fault into provider {provider}: {}", fault.name())
+                write!(formatter, "inject a fault into provider {provider}: {fault}")
             }
             Self::CloudFault { provider, fault: None } => {
                 write!(formatter, "clear the fault of provider {provider}")

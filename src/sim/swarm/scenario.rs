@@ -252,8 +252,11 @@ pub(crate) enum PlannedWork {
 }
 
 /// The repairs, from the least to the most disruptive.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, strum::IntoStaticStr,
+)]
 #[serde(rename_all = "kebab-case")]
+#[strum(serialize_all = "kebab-case")]
 pub(crate) enum Remedy {
     ResetGpu,
     Reboot,
@@ -266,12 +269,7 @@ impl Remedy {
         [Self::ResetGpu, Self::Reboot, Self::RepairHost, Self::Replace];
 
     pub(crate) fn name(self) -> &'static str {
-        match self {
-            Self::ResetGpu => "reset-gpu",
-            Self::Reboot => "reboot",
-            Self::RepairHost => "repair-host",
-            Self::Replace => "replace",
-        }
+        self.into()
     }
 }
 

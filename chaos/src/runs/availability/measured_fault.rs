@@ -1,7 +1,8 @@
 use clap::ValueEnum;
 
 /// A fault whose client downtime is measured.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum, strum::IntoStaticStr)]
+#[strum(serialize_all = "kebab-case")]
 pub enum MeasuredFault {
     /// Kill the leader with SIGKILL
     Kill,
@@ -30,14 +31,7 @@ impl MeasuredFault {
 
     /// Returns the fault's name on the command line.
     pub fn name(self) -> &'static str {
-        match self {
-            Self::Kill => "kill",
-            Self::Pause => "pause",
-            Self::Isolate => "isolate",
-            Self::Transfer => "transfer",
-            Self::RollingRestart => "rolling-restart",
-            Self::RollingUpgrade => "rolling-upgrade",
-        }
+        self.into()
     }
 
     /// Returns the name under which `faults::catalog` lists this fault.

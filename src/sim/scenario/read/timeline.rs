@@ -248,9 +248,8 @@ fn cloud_fault(mark: &Section<'_>, names: &Names) -> Option<Step> {
     if !section.has("kind") {
         section.missing("kind", "never-boots");
     }
-    let kind = section.choice("kind", &CloudFault::NAMES.map(|(name, _)| name))?;
-    let fault = CloudFault::NAMES.into_iter().find(|(name, _)| *name == kind);
-    Some(Step::CloudFault { provider: provider?, fault: Some(fault?.1) })
+    let kind = section.choice("kind", <CloudFault as strum::VariantNames>::VARIANTS)?;
+    Some(Step::CloudFault { provider: provider?, fault: Some(kind.parse().ok()?) })
 }
 
 fn choice(mark: &Section<'_>, key: &str, names: &Names) -> Option<Choice> {
