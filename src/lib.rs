@@ -150,7 +150,9 @@ pub mod scaling {
 /// One replica, and the plugins that it accepts.
 pub mod server {
     pub use navarch_cluster::{FatalHook, Leadership};
-    pub use navarch_server::{Host, Options, PluginError, Plugins, Server, ServerError};
+    pub use navarch_server::{
+        AddPoolError, Host, Options, PluginError, Plugins, PoolManager, Server, ServerError,
+    };
 }
 
 /// Compiles the snippets of the manual's page on embedding.

@@ -12,12 +12,15 @@ use std::{
 };
 
 use navarch::{
-    client::{CallOptions, Client, ClientOptions, rpc::GetPool},
+    client::{
+        CallOptions, Client, ClientOptions,
+        rpc::{GetPool, ListPools},
+    },
     config::{self, Config},
     host::{Clock, SystemSpawner},
-    proto::api::GetPoolRequest,
+    proto::api::{GetPoolRequest, ListPoolsRequest},
     scaling::{Autoscaler, Decision, Needs, PoolView},
-    server::{Options, Plugins, Server},
+    server::{AddPoolError, Options, Plugins, Server},
 };
 use navarch_host::Mutex;
 use tokio_util::sync::CancellationToken;
@@ -179,4 +182,105 @@ async fn start_reads_the_files_that_a_parsed_configuration_names() {
         let error = Server::start(options).await.err().unwrap().to_string();
         assert!(error.contains(directory.path().join(missing).to_str().unwrap()), "{error}");
     }
+}
+
+/// An autoscaler with a name and a constant target.
+struct Fixed(&'static str, u32);
+
+impl Autoscaler for Fixed {
+    fn name(&self) -> &str {
+        self.0
+    }
+
+    fn needs(&self) -> Needs {
+        Needs::default()
+    }
+
+    fn decide(&self, view: &PoolView) -> Decision {
+        Decision::demand(view, self.1, "constant")
+    }
+}
+
+const INFERENCE: &str =
+    "pools: {inference: {provider: cloud, instance_type: h100-8x, max_nodes: 4, cooldown: 1s}}";
+
+/// Starts a replica that requires tokens, and returns it with a client that has an admin's token.
+async fn start_with_tokens(directory: &Path, bootstrap: bool) -> (Server, Client) {
+    let text = FLEET.replace("server: {", "server: {require_token: true, ");
+    let options = Options::new(config::parse(&text, "fleet.yaml").unwrap());
+    let options = Options { data_dir: Some(directory.to_owned()), bootstrap, ..options };
+    let server = Server::start(options).await.unwrap();
+    let mut options = ClientOptions::new(Clock::system(), SystemSpawner::current());
+    options.token = Some(fs::read_to_string(directory.join("admin.token")).unwrap().trim().into());
+    let client = Client::new(&[server.address().to_string()], options).unwrap();
+    (server, client)
+}
+
+/// Waits until the fleet has exactly these pools, with these targets.
+async fn wait_for_targets(client: &Client, expected: &[(&str, u32)]) {
+    let clock = Clock::system();
+    let deadline = clock.now() + LIMIT;
+    loop {
+        let options = CallOptions::within(LIMIT);
+        let answer = client.call::<ListPools>(ListPoolsRequest::default(), &options).await.unwrap();
+        let pools = answer.message.pools;
+        let targets: Vec<_> = pools.iter().map(|pool| (pool.name.as_str(), pool.target)).collect();
+        if targets == expected {
+            return;
+        }
+        assert!(clock.now() < deadline, "{targets:?}");
+        clock.sleep(Duration::from_millis(50)).await;
+    }
+}
+
+#[tokio::test]
+async fn added_pool_joins_the_pools_of_the_file_follows_its_autoscaler_and_survives_a_restart() {
+    let directory = tempfile::tempdir().unwrap();
+    let mut stopped_managers = Vec::new();
+    for (is_first_start, target) in [(true, 2), (false, 3)] {
+        let (server, client) = start_with_tokens(directory.path(), is_first_start).await;
+        let pools = server.pool_manager();
+        let stop = CancellationToken::new();
+        let serving = tokio::spawn(server.serve(stop.clone()));
+        let autoscaler = Arc::new(Fixed("x-fixed", target));
+        let response = pools.add_pool("inference", INFERENCE, Some(autoscaler)).await.unwrap();
+        assert_eq!(response.applied, is_first_start, "{response:?}");
+        wait_for_targets(&client, &[("inference", target), ("training", 0)]).await;
+        stop.cancel();
+        serving.await.unwrap().unwrap();
+        let error = pools.add_pool("inference", INFERENCE, None).await.unwrap_err();
+        assert!(matches!(error, AddPoolError::Unavailable(_)), "{error:?}");
+        // A manager that outlives its replica must not keep the data directory locked.
+        stopped_managers.push(pools);
+    }
+}
+
+#[tokio::test]
+async fn refused_pool_changes_neither_the_fleet_nor_an_autoscaler() {
+    let directory = tempfile::tempdir().unwrap();
+    let (server, client) = start_with_tokens(directory.path(), true).await;
+    let pools = server.pool_manager();
+    let stop = CancellationToken::new();
+    let serving = tokio::spawn(server.serve(stop.clone()));
+
+    let unprefixed = Arc::new(Fixed("fixed", 1));
+    let error = pools.add_pool("inference", INFERENCE, Some(unprefixed)).await.unwrap_err();
+    assert!(matches!(error, AddPoolError::Name(_)), "{error:?}");
+    let unknown_provider = INFERENCE.replace("cloud", "racks");
+    for (name, yaml, expected) in
+        [("inference", &*unknown_provider, "racks"), ("training", INFERENCE, "no pool `training`")]
+    {
+        let error = pools.add_pool(name, yaml, Some(Arc::new(Fixed("x-fixed", 1)))).await;
+        assert!(
+            matches!(&error, Err(AddPoolError::Refused(message)) if message.contains(expected)),
+            "{error:?}"
+        );
+    }
+    wait_for_targets(&client, &[("training", 0)]).await;
+
+    // The pass that sets this pool's target would also run an autoscaler of `training`.
+    pools.add_pool("inference", INFERENCE, Some(Arc::new(Fixed("x-fixed", 2)))).await.unwrap();
+    wait_for_targets(&client, &[("inference", 2), ("training", 0)]).await;
+    stop.cancel();
+    serving.await.unwrap().unwrap();
 }

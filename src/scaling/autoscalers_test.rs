@@ -57,7 +57,7 @@ fn custom_autoscaler_replaces_configured_strategy_only_for_its_pool() {
     assert_eq!((decision.target, decision.cause), (7, Cause::Demand));
     assert_eq!(decision.reason, "x-seven: always seven: 4 to 7");
     assert_eq!(Autoscalers::author(&decision.reason), Some("x-seven"));
-    assert_eq!(autoscalers.custom_name("a"), Some("x-seven"));
+    assert_eq!(autoscalers.custom_name("a").as_deref(), Some("x-seven"));
     assert!(
         !autoscalers.needs(&pool("a")).pending_jobs,
         "the pool must use the custom autoscaler's metrics"

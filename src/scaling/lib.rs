@@ -57,7 +57,7 @@ mod property_test;
 use navarch_proto::fleet::{Autoscaling, autoscaling::Strategy};
 
 pub use autoscaler::Autoscaler;
-pub use autoscalers::Autoscalers;
+pub use autoscalers::{Autoscalers, CustomAutoscaler};
 pub use custom_name::{CustomNameError, check_custom_name};
 pub use decision::{Cause, Decision};
 #[doc(hidden)]

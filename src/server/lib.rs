@@ -17,6 +17,7 @@ mod local_admin;
 mod metrics;
 mod options;
 mod plugins;
+mod pool_manager;
 mod providers;
 mod runtimes;
 mod seed;
@@ -46,11 +47,12 @@ use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 use uuid::Uuid;
 
-use self::{certificates::Certificates, supervision::Supervision};
+use self::{certificates::Certificates, pool_manager::LocalCalls, supervision::Supervision};
 pub use self::{
     host::Host,
     options::Options,
     plugins::{PluginError, Plugins},
+    pool_manager::{AddPoolError, PoolManager},
 };
 
 /// How long a stopping leader tries to transfer leadership.
@@ -251,6 +253,7 @@ struct Assembly {
     host: Host,
     replica: Replica,
     bridge: Bridge,
+    calls: LocalCalls,
     /// Canceled first on shutdown, to end long polls, streams and the listener.
     closing: CancellationToken,
     /// Canceled after all calls have finished, to stop the background tasks.
@@ -288,6 +291,7 @@ impl Assembly {
         let (services, keep_health) = navarch_api::services(&api, stopping.clone())?;
         relayed.connect(Arc::clone(&api));
         let dispatcher = Dispatcher::new(Arc::clone(&api), services, &host.spawner);
+        let calls = LocalCalls::new(&api, &dispatcher, &autoscalers);
         let problems = certificates.problems.clone();
         let bridge =
             api_service::build(&api, options, &host, dispatcher, problems, closing.clone())?;
@@ -323,7 +327,7 @@ impl Assembly {
         ];
         let reload = Arc::default();
         let assembly =
-            Self { host, replica, bridge, closing, stopping, tasks, supervision, reload };
+            Self { host, replica, bridge, calls, closing, stopping, tasks, supervision, reload };
         Ok(assembly
             .watching(Watchdog { reports, replica: config.replica.name.clone() }, certificates))
     }

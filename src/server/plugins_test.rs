@@ -44,5 +44,5 @@ fn invalid_or_duplicate_plugin_names_are_rejected() {
     let named = |name| Plugins::default().autoscaler("training", Arc::new(Named(name)));
     assert!(named("reactive").autoscalers().is_err());
     let autoscalers = named("x-own").autoscalers().unwrap();
-    assert_eq!(autoscalers.custom_name("training"), Some("x-own"));
+    assert_eq!(autoscalers.custom_name("training").as_deref(), Some("x-own"));
 }

@@ -10,6 +10,7 @@ pub(crate) mod frame;
 pub(crate) mod grpc_timeout;
 pub(crate) mod handler;
 pub(crate) mod hint;
+mod in_process;
 pub(crate) mod overload;
 pub(crate) mod propose_at_leader;
 pub(crate) mod registration_limiter;

@@ -5,26 +5,21 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use axum::{
     Form,
-    body::{Body, to_bytes},
     extract::{Query, State},
-    http::{HeaderMap, Request, StatusCode, Uri, header},
+    http::{HeaderMap, StatusCode, Uri, header},
     response::{IntoResponse as _, Redirect, Response},
 };
 use maud::Html;
 use navarch_fleet::RepairAction;
-use navarch_proto::{
-    api::{
-        self, CancelOperationRequest, CancelOperationResponse, IssueCommandRequest,
-        IssueCommandResponse, NodeCommandType, PausePoolRequest, PausePoolResponse,
-        RepairNodeRequest, RepairNodeResponse, RetryOperationRequest, RetryOperationResponse,
-        ScalePoolRequest, ScalePoolResponse,
-    },
-    frame,
+use navarch_proto::api::{
+    self, CancelOperationRequest, CancelOperationResponse, IssueCommandRequest,
+    IssueCommandResponse, NodeCommandType, PausePoolRequest, PausePoolResponse, RepairNodeRequest,
+    RepairNodeResponse, RetryOperationRequest, RetryOperationResponse, ScalePoolRequest,
+    ScalePoolResponse,
 };
 use prost::Message;
 use serde::Deserialize;
-use tonic::{Code, Status};
-use tower::ServiceExt as _;
+use tonic::Status;
 
 use super::{
     error_page::failed,
@@ -413,19 +408,5 @@ pub(super) async fn call<Q: Message, R: Message + Default>(
         address_count: 0,
         forwarded_by: None,
     };
-    let body =
-        frame::encode(message).map_err(|_| Status::invalid_argument("the request is too large"))?;
-    let mut request = Request::post(path)
-        .body(Body::from(body))
-        .map_err(|error| Status::internal(error.to_string()))?;
-    request.extensions_mut().insert(context);
-    let Ok(response) = ui.dispatcher.clone().oneshot(request).await;
-    if let Some(status) = Status::from_header_map(response.headers())
-        && status.code() != Code::Ok
-    {
-        return Err(status);
-    }
-    let body = to_bytes(Body::new(response.into_body()), frame::MAX_MESSAGE).await;
-    let body = body.map_err(|error| Status::unavailable(error.to_string()))?;
-    frame::decode(body).map_err(|problem| Status::internal(problem.to_string()))
+    ui.dispatcher.call_in_process(context, path, message).await
 }

@@ -299,6 +299,7 @@ fn drift(fleet: &FleetState, spec: &PoolSpec) -> Option<Finding> {
 fn autoscaler(pool: &Pool, autoscalers: &Autoscalers) -> Option<Finding> {
     let here = autoscalers.custom_name(pool.name.as_str());
     let last = pool.decision.as_ref().map(|last| Autoscalers::author(&last.reason));
+    let here = here.as_deref();
     let text = match (here, last) {
         (None, None | Some(None)) => return None,
         (Some(here), Some(Some(last))) if here == last => format!("{here} (custom)"),
@@ -326,7 +327,7 @@ fn reproduced(spec: &PoolSpec, last: &LastDecision, autoscalers: &Autoscalers) -
     let spec = filled.as_ref().unwrap_or(spec);
     let again = match Autoscalers::author(&last.reason) {
         None => Autoscalers::default().plan(spec, &view, gates),
-        author if author == autoscalers.custom_name(&spec.name) => {
+        author if author == autoscalers.custom_name(&spec.name).as_deref() => {
             autoscalers.plan(spec, &view, gates)
         }
         Some(_) => return None,
