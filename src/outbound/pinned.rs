@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use navarch_host::hex;
 use rustls::{
     ClientConfig, DigitallySignedStruct, Error, SignatureScheme,
     client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
@@ -35,7 +34,7 @@ impl ServerCertVerifier for Pinned {
         _: &[u8],
         _: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        let actual = hex(ring::digest::digest(&ring::digest::SHA256, certificate).as_ref());
+        let actual = hex::encode(ring::digest::digest(&ring::digest::SHA256, certificate).as_ref());
         if actual == self.fingerprint {
             return Ok(ServerCertVerified::assertion());
         }
@@ -82,7 +81,7 @@ mod tests {
         let (key, mut params) = (KeyPair::generate().unwrap(), CertificateParams::default());
         params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
         let certificate = params.self_signed(&key).unwrap().der().clone();
-        let right = hex(ring::digest::digest(&ring::digest::SHA256, &certificate).as_ref());
+        let right = hex::encode(ring::digest::digest(&ring::digest::SHA256, &certificate).as_ref());
         let server = ServerConfig::builder_with_provider(navarch_host::crypto_provider())
             .with_safe_default_protocol_versions()
             .unwrap()

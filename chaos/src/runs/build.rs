@@ -49,7 +49,7 @@ fn hash_of(program: &Path) -> String {
     if bytes.is_empty() {
         return String::new();
     }
-    let hash = navarch_host::hex(&Sha256::digest(&bytes));
+    let hash = hex::encode(Sha256::digest(&bytes));
     hash.chars().take(DIGITS).collect()
 }
 

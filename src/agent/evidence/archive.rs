@@ -91,7 +91,7 @@ impl Archive {
         File::open(&self.directory)?.sync_all()?;
         let mut hasher = IoWrapper(Sha256::new());
         io::copy(&mut File::open(self.path())?, &mut hasher)?;
-        Ok(navarch_host::hex(&hasher.0.finalize()))
+        Ok(hex::encode(hasher.0.finalize()))
     }
 
     fn pack(&self, target: &Path) -> io::Result<()> {

@@ -1,6 +1,5 @@
 //! A GPU's NVLinks, fabric state, SRAM state and throttling.
 
-use navarch_host::hex;
 pub use navarch_nvml_fabric::Fabric;
 use nvml_wrapper::{Device, Nvml, bitmasks::device::ThrottleReasons, error::NvmlError};
 
@@ -49,7 +48,7 @@ impl GpuLinks {
     /// Returns the ID of the GPU's NVLink domain, if that domain spans several machines.
     pub(crate) fn domain(&self) -> Option<String> {
         let fabric = self.fabric.filter(|fabric| fabric.cluster_uuid != [0; 16])?;
-        Some(format!("{}.{}", hex(&fabric.cluster_uuid), fabric.clique_id))
+        Some(format!("{}.{}", hex::encode(fabric.cluster_uuid), fabric.clique_id))
     }
 }
 

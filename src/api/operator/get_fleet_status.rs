@@ -197,7 +197,7 @@ fn failing_rules(api: &Api, fleet: &FleetState) -> Vec<String> {
 /// Computes the state hash on a separate thread, because it reads the whole state.
 async fn state_hash(api: &Api, view: &View) -> String {
     let view = view.clone();
-    match api.spawner.on_thread("state-hash", move || navarch_host::hex(&view.fleet.hash())) {
+    match api.spawner.on_thread("state-hash", move || hex::encode(view.fleet.hash())) {
         Ok(hash) => hash.await.unwrap_or_default(),
         Err(_) => String::new(),
     }

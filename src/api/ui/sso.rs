@@ -78,7 +78,7 @@ impl Site {
 }
 
 fn random() -> String {
-    navarch_host::hex(&rand::random::<[u8; 32]>())
+    hex::encode(rand::random::<[u8; 32]>())
 }
 
 fn refused(ui: &Ui, to: &str, status: &Status) -> Response {

@@ -9,7 +9,6 @@ use std::{
 use clap::{Args, Subcommand, ValueEnum};
 use navarch_client::rpc::{CreateToken, ListTokens, RevokeToken, RotateToken, WhoAmI};
 use navarch_fleet::role_word;
-use navarch_host::hex;
 use navarch_proto::api::{self, TokenRole};
 
 use crate::{
@@ -137,7 +136,7 @@ pub(crate) struct Secret {
 impl Secret {
     pub(crate) fn new(id: Option<String>) -> Self {
         let (public, secret): ([u8; 6], [u8; 32]) = (rand::random(), rand::random());
-        Self { id: id.unwrap_or_else(|| hex(&public)), secret: hex(&secret) }
+        Self { id: id.unwrap_or_else(|| hex::encode(public)), secret: hex::encode(secret) }
     }
 
     pub(crate) fn hash(&self) -> Vec<u8> {

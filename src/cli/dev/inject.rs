@@ -176,7 +176,7 @@ fn xid(node: &NodeInfo, code: u32) -> HealthEvent {
         gpu_uuid: gpu.uuid,
         metrics: [("xid_code".to_owned(), code.to_string())].into(),
         message: format!("simulated XID {code}"),
-        event_id: navarch_host::hex(&rand::random::<[u8; 8]>()),
+        event_id: hex::encode(rand::random::<[u8; 8]>()),
         ..Default::default()
     }
 }

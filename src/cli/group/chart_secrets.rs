@@ -4,7 +4,7 @@
 use std::{error::Error, fs, path::PathBuf, sync::Arc};
 
 use clap::Args;
-use navarch_host::{Environment, FileLimit, hex};
+use navarch_host::{Environment, FileLimit};
 use navarch_outbound::kubernetes::{Access, SecretData, Secrets};
 use navarch_provider::join_key::{self, JoinKey};
 
@@ -49,7 +49,8 @@ impl ChartSecretsArguments {
         let secrets = secrets.map_err(Failure::usage)?;
         let tls = certificates(&self.hosts)
             .map_err(|error| Failure::refused(format!("cannot create certificates: {error}")))?;
-        let token = |key: &str| (key.to_owned(), hex(&rand::random::<[u8; 32]>()).into_bytes());
+        let token =
+            |key: &str| (key.to_owned(), hex::encode(rand::random::<[u8; 32]>()).into_bytes());
         let tokens = SecretData::from(["NAVARCH_AUTH_TOKEN", AGENT_TOKEN].map(token));
         for (name, data) in [(&self.tls, &tls), (&self.tokens, &tokens)] {
             if self.create.contains(name) {

@@ -124,8 +124,7 @@ impl InitArguments {
 
     fn write(&self) -> io::Result<()> {
         let root = absolute(&self.directory)?;
-        let (authority, token) =
-            (root.join("certs"), navarch_host::hex(&rand::random::<[u8; 32]>()));
+        let (authority, token) = (root.join("certs"), hex::encode(rand::random::<[u8; 32]>()));
         let names: std::collections::BTreeSet<_> =
             self.hosts.iter().map(|host| host.bare().to_owned()).collect();
         let issued = navarch_cluster::init_tls(&authority, &Vec::from_iter(names))

@@ -122,7 +122,7 @@ async fn begin(
 }
 
 fn new_code_verifier() -> String {
-    navarch_host::hex(&rand::random::<[u8; 32]>())
+    hex::encode(rand::random::<[u8; 32]>())
 }
 
 /// Signs in with the OAuth device grant, and polls until the user approves (RFC 8628, 3.5).

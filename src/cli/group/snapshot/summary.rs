@@ -2,7 +2,6 @@ use std::collections::BTreeMap;
 
 use navarch_cluster::{SnapshotInfo, SnapshotReplica};
 use navarch_fleet::{FleetState, LogTime};
-use navarch_host::hex;
 use navarch_proto::api::{InstanceState, PoolInfo};
 use serde_json::{Value, json};
 
@@ -79,7 +78,7 @@ impl Summary {
             "last_leader": info.last_leader.0,
             "replicas": replicas,
             "bytes": info.bytes,
-            "body_blake3": hex(&info.body_blake3),
+            "body_blake3": hex::encode(info.body_blake3),
             "log_time": self.time.to_timestamp().to_string(),
             "session": self.session,
             "nodes_by_status": self.nodes,
@@ -131,7 +130,7 @@ impl Summary {
             ("Events", events.into()),
             ("Adopt mode", adopting),
             ("Size", format!("{} bytes", info.bytes).into()),
-            ("BLAKE3", format!("{} (body)", hex(&info.body_blake3)).into()),
+            ("BLAKE3", format!("{} (body)", hex::encode(info.body_blake3)).into()),
         ]
     }
 }
