@@ -4,9 +4,9 @@
 //! group on slow disks would interrupt every election. Each election begins with a pre-vote, which
 //! this replica withholds for as long as it should wait. Waiting longer never weakens the lease.
 
-use std::{sync::MutexGuard, time::Duration};
+use std::time::Duration;
 
-use navarch_host::{Instant, Mutex};
+use navarch_host::{Instant, Mutex, MutexGuard};
 use navarch_util::doubled;
 use openraft::async_runtime::watch::WatchReceiver as _;
 

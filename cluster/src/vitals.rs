@@ -1,6 +1,6 @@
-use std::{collections::BTreeMap, sync::MutexGuard, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
-use navarch_host::Mutex;
+use navarch_host::{Mutex, MutexGuard};
 use navarch_proto::peer;
 
 /// The disk and certificate health that a replica reports to its peers. A value of 0 means unknown.

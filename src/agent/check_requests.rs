@@ -1,6 +1,4 @@
-use std::sync::MutexGuard;
-
-use navarch_host::Mutex;
+use navarch_host::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 
 /// Lets the agent's loops request a report of health check results, and delays that report after a

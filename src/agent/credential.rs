@@ -1,10 +1,10 @@
 //! The agent's credential. The agent authenticates with its startup token, which may be shared with
 //! other nodes, until the control plane accepts a per-node secret.
 
-use std::{io, path::Path, sync::MutexGuard};
+use std::{io, path::Path};
 
 use navarch_client::{CallError, Client};
-use navarch_host::Mutex;
+use navarch_host::{Mutex, MutexGuard};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use secrecy::SecretString;
 use tonic::Code;

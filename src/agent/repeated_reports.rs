@@ -1,8 +1,6 @@
 //! Skips health reports that contain nothing new.
 
-use std::sync::MutexGuard;
-
-use navarch_host::Mutex;
+use navarch_host::{Mutex, MutexGuard};
 use navarch_proto::api::{HealthStatus, ReportHealthRequest};
 
 /// An unchanged report is still sent once in this many health check intervals.

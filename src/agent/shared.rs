@@ -2,14 +2,14 @@ use std::{
     future::Future,
     path::PathBuf,
     sync::{
-        Arc, MutexGuard,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
     time::Duration,
 };
 
 use navarch_client::{CallError, Client, Failure};
-use navarch_host::{Clock, Mutex};
+use navarch_host::{Clock, Mutex, MutexGuard};
 use navarch_proto::api::{NodeConfig, NoticeSet};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;

@@ -1,6 +1,6 @@
-use std::{collections::BTreeMap, sync::MutexGuard, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
-use navarch_host::Mutex;
+use navarch_host::{Mutex, MutexGuard};
 
 use super::{
     histogram::Histogram,

@@ -1,14 +1,14 @@
 use std::{
     future::Future,
     pin::pin,
+    sync::Arc,
     sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering},
-    sync::{Arc, MutexGuard},
     time::Duration,
 };
 
 use bytes::Bytes;
 use h2::{Ping, PingPong, client};
-use navarch_host::{Clock, Instant, Mutex, Spawner, Unvectored};
+use navarch_host::{Clock, Instant, Mutex, MutexGuard, Spawner, Unvectored};
 use navarch_util::doubled;
 use tokio::{
     io::{AsyncRead, AsyncWrite},

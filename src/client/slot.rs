@@ -1,12 +1,7 @@
-use std::{
-    io,
-    net::IpAddr,
-    sync::{Arc, MutexGuard},
-    time::Duration,
-};
+use std::{io, net::IpAddr, sync::Arc, time::Duration};
 
 use futures::{FutureExt as _, future::Shared};
-use navarch_host::{ClientKind, Clock, Mutex, Network, Spawner, Stream};
+use navarch_host::{ClientKind, Clock, Mutex, MutexGuard, Network, Spawner, Stream};
 use rustls::{AlertDescription, InvalidMessage, pki_types::ServerName};
 use tokio::sync::oneshot;
 use tokio_rustls::TlsConnector;

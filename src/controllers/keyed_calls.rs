@@ -1,14 +1,11 @@
-use std::{
-    collections::BTreeSet,
-    sync::{Arc, MutexGuard},
-};
+use std::{collections::BTreeSet, sync::Arc};
 
 use futures::{
     StreamExt as _,
     future::{BoxFuture, FutureExt as _},
     stream::FuturesUnordered,
 };
-use navarch_host::{Clock, Instant, Mutex};
+use navarch_host::{Clock, Instant, Mutex, MutexGuard};
 
 /// The keys that have a call in flight. Controllers that share this set never call concurrently for
 /// the same key, so their notifications about a node stay in order.

@@ -1,10 +1,6 @@
-use std::{
-    collections::HashSet,
-    sync::{Arc, MutexGuard},
-    time::Duration,
-};
+use std::{collections::HashSet, sync::Arc, time::Duration};
 
-use navarch_host::{Clock, Mutex, Spawner};
+use navarch_host::{Clock, Mutex, MutexGuard, Spawner};
 use navarch_provider::{
     InstanceType, Machine,
     fake::{

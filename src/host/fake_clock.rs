@@ -1,12 +1,8 @@
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, MutexGuard},
-    time::Duration,
-};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use tokio::sync::oneshot;
 
-use crate::{Mutex, instant::Instant};
+use crate::{Mutex, MutexGuard, instant::Instant};
 
 /// How often `advance` yields to other tasks at each deadline. This limits how many tasks can wake
 /// each other in turn before time moves on.

@@ -66,7 +66,7 @@ pub use self::{
     environment::TOKEN_VARIABLES,
     file_limit::FileLimit,
     hex::hex,
-    lock::Mutex,
+    lock::{Mutex, MutexGuard},
     network::listen_addresses,
     open_files::{open_files_limit, raise_open_files},
     plain_text::plain_text,

@@ -1,4 +1,5 @@
-use std::sync::{self, MutexGuard, PoisonError};
+pub use std::sync::MutexGuard;
+use std::sync::{self, PoisonError};
 
 /// A mutex that stays usable after a thread has panicked while holding it. A replica survives the
 /// panic of a plugin or a controller, and its other tasks must not fail in turn.

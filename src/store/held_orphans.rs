@@ -1,9 +1,9 @@
 //! Orphaned machines that are not terminated automatically because there are too many. The orphans
 //! controller records them, and an operator approves their termination through the API.
 
-use std::{collections::BTreeMap, sync::MutexGuard};
+use std::collections::BTreeMap;
 
-use navarch_host::Mutex;
+use navarch_host::{Mutex, MutexGuard};
 use navarch_proto::api::OrphanInfo;
 
 /// The orphaned machines of each provider that this leader has listed: those that await an

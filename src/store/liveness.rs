@@ -4,12 +4,12 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, MutexGuard},
+    sync::Arc,
 };
 
 use imbl::OrdMap;
 use navarch_fleet::{FleetState, LastSeen, LogTime, Node, NodeNumber};
-use navarch_host::Mutex;
+use navarch_host::{Mutex, MutexGuard};
 use navarch_proto::{
     api::{GpuMetrics, NodeMetrics},
     fleet::Settings,

@@ -1,8 +1,4 @@
-use std::{
-    collections::VecDeque,
-    sync::{Arc, MutexGuard},
-    time::Duration,
-};
+use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use bytes::Bytes;
@@ -10,7 +6,7 @@ use navarch_cluster::{
     Applied, GroupStatus, Leadership, MembershipError, ProposeError, ReadError, ReplicaId,
     StateMachine,
 };
-use navarch_host::{Clock, Instant, Mutex};
+use navarch_host::{Clock, Instant, Mutex, MutexGuard};
 use tokio::sync::watch;
 
 use super::Consensus;

@@ -1,6 +1,6 @@
-use std::{collections::BTreeMap, sync::MutexGuard};
+use std::collections::BTreeMap;
 
-use navarch_host::Mutex;
+use navarch_host::{Mutex, MutexGuard};
 
 /// How long after its rejection an agent is expected to retry. Agents back off for a minute at
 /// most.

@@ -2,13 +2,13 @@ use std::{
     fmt,
     panic::{RefUnwindSafe, UnwindSafe},
     sync::{
-        MutexGuard, OnceLock,
+        OnceLock,
         atomic::{AtomicU64, Ordering},
     },
 };
 
 use navarch_fleet::FleetState;
-use navarch_host::Mutex;
+use navarch_host::{Mutex, MutexGuard};
 
 use crate::heartbeat_timing::{interval_hint_ms, timeout_ms};
 

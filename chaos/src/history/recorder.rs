@@ -1,6 +1,6 @@
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 
-use navarch_host::Mutex;
+use navarch_host::{Mutex, MutexGuard};
 
 use super::{Event, EventKind, Operation, Value};
 

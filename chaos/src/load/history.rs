@@ -1,6 +1,6 @@
-use std::{collections::BTreeSet, sync::MutexGuard};
+use std::collections::BTreeSet;
 
-use navarch_host::{Instant, Mutex};
+use navarch_host::{Instant, Mutex, MutexGuard};
 use rand::{RngExt as _, seq::IteratorRandom as _};
 use serde::Serialize;
 

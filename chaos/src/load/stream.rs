@@ -1,7 +1,7 @@
 use std::{
     process,
     sync::{
-        Arc, MutexGuard,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
@@ -9,7 +9,7 @@ use std::{
 
 use futures::future::BoxFuture;
 use navarch_client::{CallOptions, Client, rpc::RegisterNode};
-use navarch_host::{Instant, Mutex, TaskHandle};
+use navarch_host::{Instant, Mutex, MutexGuard, TaskHandle};
 use navarch_proto::api;
 use tokio_util::sync::CancellationToken;
 

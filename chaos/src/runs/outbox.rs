@@ -3,13 +3,13 @@ use std::{
     fs::OpenOptions,
     io::Write as _,
     path::{Path, PathBuf},
-    sync::{Arc, MutexGuard},
+    sync::Arc,
     time::Duration,
 };
 
 use clap::Args;
 use navarch_config::parse_duration;
-use navarch_host::Mutex;
+use navarch_host::{Mutex, MutexGuard};
 use navarch_proto::{api, frame};
 use serde::Serialize;
 

@@ -3,11 +3,11 @@ use std::{
     fs::File,
     io::{self, BufWriter, Write as _},
     path::Path,
-    sync::{Arc, MutexGuard},
+    sync::Arc,
     time::Duration,
 };
 
-use navarch_host::Mutex;
+use navarch_host::{Mutex, MutexGuard};
 
 /// A hash of every event in a simulation, used to detect nondeterminism. Can also log the events as
 /// text.

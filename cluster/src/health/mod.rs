@@ -26,13 +26,13 @@ use std::{
     error::Error as _,
     path::Path,
     sync::{
-        MutexGuard, OnceLock,
+        OnceLock,
         atomic::{AtomicU64, Ordering},
     },
     time::Duration,
 };
 
-use navarch_host::{Instant, Mutex};
+use navarch_host::{Instant, Mutex, MutexGuard};
 use navarch_proto::peer;
 use tonic::Status;
 

@@ -1,11 +1,6 @@
-use std::{
-    collections::BTreeMap,
-    io,
-    sync::{Arc, MutexGuard},
-    time::Duration,
-};
+use std::{collections::BTreeMap, io, sync::Arc, time::Duration};
 
-use navarch_host::Mutex;
+use navarch_host::{Mutex, MutexGuard};
 
 use super::{
     cache::EntryCache,

@@ -1,6 +1,6 @@
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 
-use navarch_host::{Mutex, Spawner};
+use navarch_host::{Mutex, MutexGuard, Spawner};
 
 use super::{
     cache::EntryCache,

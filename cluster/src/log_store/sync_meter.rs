@@ -1,12 +1,9 @@
 use std::{
-    sync::{
-        MutexGuard,
-        atomic::{AtomicBool, Ordering},
-    },
+    sync::atomic::{AtomicBool, Ordering},
     time::Duration,
 };
 
-use navarch_host::{Instant, Mutex};
+use navarch_host::{Instant, Mutex, MutexGuard};
 
 /// Measures the log's syncs since it was opened.
 #[derive(Debug, Default)]

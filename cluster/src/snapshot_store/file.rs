@@ -4,11 +4,11 @@ use std::{
     io::{self, Read},
     os::unix::fs::FileExt as _,
     path::{Path, PathBuf},
-    sync::{Arc, MutexGuard},
+    sync::Arc,
 };
 
 use bytes::Bytes;
-use navarch_host::{Mutex, Spawner};
+use navarch_host::{Mutex, MutexGuard, Spawner};
 use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 

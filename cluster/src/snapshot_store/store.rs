@@ -3,12 +3,12 @@ use std::{
     fs, io,
     path::{Path, PathBuf},
     sync::{
-        Arc, MutexGuard,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
 };
 
-use navarch_host::{Mutex, Spawner};
+use navarch_host::{Mutex, MutexGuard, Spawner};
 use openraft::vote::RaftLeaderId as _;
 
 use super::{build::write_snapshot, file::SnapshotFile, receive::SnapshotReceiver};

@@ -1,5 +1,5 @@
 use std::{
-    sync::{Arc, MutexGuard, Weak, atomic::AtomicBool, atomic::Ordering, mpsc::sync_channel},
+    sync::{Arc, Weak, atomic::AtomicBool, atomic::Ordering, mpsc::sync_channel},
     time::Duration,
 };
 
@@ -12,7 +12,7 @@ use super::{
     nvml_readings::{self, bytes},
     repair_state::RepairStates,
 };
-use navarch_host::{Clock, Mutex, Spawner};
+use navarch_host::{Clock, Mutex, MutexGuard, Spawner};
 use navarch_proto::{
     api::{GpuInfo, GpuMetrics, HealthEvent, HealthEventType, HealthWatchSystem},
     timestamp::from_unix_ms,

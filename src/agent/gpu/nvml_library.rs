@@ -1,10 +1,10 @@
 use std::{
     path::{Path, PathBuf},
-    sync::{Arc, MutexGuard, mpsc::sync_channel},
+    sync::{Arc, mpsc::sync_channel},
     time::Duration,
 };
 
-use navarch_host::{Instant, Mutex};
+use navarch_host::{Instant, Mutex, MutexGuard};
 use nvml_wrapper::{Nvml, error::NvmlError};
 
 use super::{DriverFault, DriverFaultKind, GpuError, driver_files::DriverFiles};

@@ -2,13 +2,13 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, MutexGuard},
+    sync::Arc,
     time::Duration,
 };
 
 use navarch_agent_protocol::machine_checks::{Action, COMPONENT, HOLD, result};
 use navarch_client::{CallOptions, rpc::GetMachineChecks};
-use navarch_host::{Instant, Mutex, Spawner};
+use navarch_host::{Instant, Mutex, MutexGuard, Spawner};
 use navarch_proto::api::{
     GetMachineChecksRequest, GetMachineChecksResponse, HealthCheckResult, HealthStatus,
     ReportHealthRequest,

@@ -3,12 +3,12 @@ use std::{
     path::Path,
     slice,
     sync::{
-        Arc, MutexGuard,
+        Arc,
         atomic::{AtomicBool, Ordering},
     },
 };
 
-use navarch_host::{Clock, Mutex, panic_message};
+use navarch_host::{Clock, Mutex, MutexGuard, panic_message};
 use navarch_proto::api::HealthEvent;
 use navarch_util::truncate;
 use tokio::sync::{Notify, watch};

@@ -1,9 +1,9 @@
 //! The `clock` check, which compares the time in a node's heartbeats with the leader's.
 
-use std::{collections::BTreeMap, sync::MutexGuard};
+use std::collections::BTreeMap;
 
 use navarch_agent_protocol::machine_checks::{Action, Rule, problem, result};
-use navarch_host::Mutex;
+use navarch_host::{Mutex, MutexGuard};
 use navarch_proto::api::{HealthCheckResult, HealthStatus};
 
 /// The name of the health check that reports a node's clock skew.

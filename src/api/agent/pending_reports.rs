@@ -1,11 +1,8 @@
 //! Tracks the health reports that are on their way through the Raft log.
 
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, MutexGuard},
-};
+use std::{collections::BTreeMap, sync::Arc};
 
-use navarch_host::Mutex;
+use navarch_host::{Mutex, MutexGuard};
 
 /// The request ID of each node's last health report that was proposed to the Raft log but is not
 /// known to be applied. The ID is kept after a timeout, so that the node's next report also goes

@@ -4,10 +4,10 @@
 //! itself. An agent with a single address stays on whichever replica it reached, so the leader asks
 //! some of those agents to reconnect.
 
-use std::{collections::BTreeMap, sync::MutexGuard, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
 use navarch_cluster::ReplicaId;
-use navarch_host::Mutex;
+use navarch_host::{Mutex, MutexGuard};
 use navarch_store::liveness::interval_hint_ms;
 
 use crate::{call::Api, redundancy::Redundancy};

@@ -3,10 +3,10 @@
 //! `not_found`, on which the agents of every release register again.
 //! The identities of GPUs, which need feature level 3, are completed in the same way.
 
-use std::{collections::HashMap, sync::MutexGuard, time::Duration};
+use std::{collections::HashMap, time::Duration};
 
 use navarch_fleet::{AGENT_LABEL, Cause, Feature, FleetState, InstanceState, Node, NodeNumber};
-use navarch_host::Mutex;
+use navarch_host::{Mutex, MutexGuard};
 use navarch_proto::api::{GpuInfo, NodeMetrics};
 
 use crate::turns::Turns;

@@ -1,8 +1,8 @@
-use std::{collections::BTreeMap, sync::MutexGuard, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
 use navarch_cluster::Replica;
 use navarch_fleet::{CommandId, CommandState, FleetState};
-use navarch_host::Mutex;
+use navarch_host::{Mutex, MutexGuard};
 use navarch_proto::{
     fleet::{MarkDelivered, proposal::Kind},
     peer::RelayedCall,

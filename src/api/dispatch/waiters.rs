@@ -1,11 +1,7 @@
-use std::{
-    collections::HashMap,
-    sync::{Arc, MutexGuard},
-    time::Duration,
-};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
 use navarch_cluster::Replica;
-use navarch_host::{Clock, Mutex};
+use navarch_host::{Clock, Mutex, MutexGuard};
 use navarch_store::{FleetStore, View};
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;

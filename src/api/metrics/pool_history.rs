@@ -2,16 +2,10 @@
 //! is not replicated, but is saved in the data directory. A missing or damaged file only empties
 //! the web UI's charts.
 
-use std::{
-    collections::BTreeMap,
-    fs, io,
-    path::Path,
-    sync::{Arc, MutexGuard},
-    time::Duration,
-};
+use std::{collections::BTreeMap, fs, io, path::Path, sync::Arc, time::Duration};
 
 use navarch_fleet::{FleetState, LogTime, Node, Pool};
-use navarch_host::{Mutex, Spawner};
+use navarch_host::{Mutex, MutexGuard, Spawner};
 use navarch_store::{FleetStore, liveness::Liveness};
 use serde::{Deserialize, Serialize};
 

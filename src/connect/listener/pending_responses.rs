@@ -3,7 +3,7 @@ use std::{
     io::IoSlice,
     pin::Pin,
     sync::{
-        Arc, MutexGuard,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
     task::{Context, Poll},
@@ -13,7 +13,7 @@ use std::{
 use axum::body::Body;
 use bytes::{Buf, Bytes};
 use http_body::{Body as HttpBody, Frame, SizeHint};
-use navarch_host::{Clock, Instant, Mutex};
+use navarch_host::{Clock, Instant, Mutex, MutexGuard};
 
 /// Tracks the responses that a connection's client has not read yet. A socket write timeout is not
 /// enough, because an HTTP/2 client can stall a response by keeping its flow-control window closed.

@@ -1,9 +1,9 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, MutexGuard},
+    sync::Arc,
 };
 
-use navarch_host::Mutex;
+use navarch_host::{Mutex, MutexGuard};
 
 /// The IDs of instances that were absent from each provider's last complete listing. The orphans
 /// controller writes them, and the breaker counts them as missing heartbeats. Discarded when the

@@ -1,6 +1,6 @@
-use std::{collections::BTreeMap, sync::MutexGuard};
+use std::collections::BTreeMap;
 
-use navarch_host::Mutex;
+use navarch_host::{Mutex, MutexGuard};
 
 /// Default initial GPU utilization of a pool, in percent.
 const INITIAL_UTILIZATION: f64 = 50.0;

@@ -1,6 +1,6 @@
-use std::{collections::BTreeMap, sync::MutexGuard};
+use std::collections::BTreeMap;
 
-use navarch_host::Mutex;
+use navarch_host::{Mutex, MutexGuard};
 use tokio::sync::watch;
 
 /// The faults that a simulated agent reports for its node.

@@ -1,9 +1,6 @@
-use std::{
-    collections::{HashMap, VecDeque},
-    sync::MutexGuard,
-};
+use std::collections::{HashMap, VecDeque};
 
-use navarch_host::Mutex;
+use navarch_host::{Mutex, MutexGuard};
 use navarch_provider::timestamp;
 use serde::Serialize;
 

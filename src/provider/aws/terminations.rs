@@ -1,7 +1,7 @@
 //! Sends terminations in batches, because EC2's API rate limit is shared by the whole account
 //! ("Request throttling for the Amazon EC2 API").
 
-use navarch_host::Mutex;
+use navarch_host::{Mutex, MutexGuard};
 use tokio::sync::oneshot;
 
 use super::{
@@ -59,7 +59,7 @@ impl Terminations {
         }
     }
 
-    fn waiting(&self) -> std::sync::MutexGuard<'_, Vec<Waiting>> {
+    fn waiting(&self) -> MutexGuard<'_, Vec<Waiting>> {
         self.waiting.lock()
     }
 

@@ -1,10 +1,6 @@
-use std::{
-    collections::HashMap,
-    sync::{Arc, MutexGuard},
-    time::Duration,
-};
+use std::{collections::HashMap, sync::Arc, time::Duration};
 
-use navarch_host::{Clock, Mutex, Spawner, TaskHandle};
+use navarch_host::{Clock, Mutex, MutexGuard, Spawner, TaskHandle};
 
 use super::booter::{AgentHandle, AgentLauncher};
 use crate::Machine;

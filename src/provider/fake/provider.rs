@@ -1,10 +1,7 @@
-use std::{
-    sync::{Arc, MutexGuard},
-    time::Duration,
-};
+use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use navarch_host::{Clock, Mutex, Spawner};
+use navarch_host::{Clock, Mutex, MutexGuard, Spawner};
 
 use super::{
     booter::AgentLauncher,

@@ -1,9 +1,6 @@
-use std::{
-    collections::BTreeMap,
-    sync::{MutexGuard, atomic::AtomicBool},
-};
+use std::{collections::BTreeMap, sync::atomic::AtomicBool};
 
-use navarch_host::Mutex;
+use navarch_host::{Mutex, MutexGuard};
 use navarch_proto::fleet::StaticHost;
 use serde::{Deserialize, Serialize};
 

@@ -8,12 +8,12 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, MutexGuard},
+    sync::Arc,
 };
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use http::StatusCode;
-use navarch_host::Mutex;
+use navarch_host::{Mutex, MutexGuard};
 use serde::de::DeserializeOwned;
 
 use super::{

@@ -1,12 +1,9 @@
 //! Detects Pods that come back to the node from which they were evicted. A Pod can tolerate the
 //! cordon's taint or name its node, so only its return shows that evicting it is useless.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::MutexGuard,
-};
+use std::collections::{BTreeMap, BTreeSet};
 
-use navarch_host::Mutex;
+use navarch_host::{Mutex, MutexGuard};
 
 use crate::{Snapshot, Work};
 

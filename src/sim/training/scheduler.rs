@@ -3,11 +3,11 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, MutexGuard},
+    sync::Arc,
 };
 
 use async_trait::async_trait;
-use navarch_host::Mutex;
+use navarch_host::{Mutex, MutexGuard};
 use navarch_proto::fleet::{FleetSpec, NotifierSpec, SlurmSpec};
 use navarch_scheduler::{
     Eviction, Scheduler, SchedulerError, SchedulerNode, Snapshot, Spared, Work,

@@ -1,11 +1,11 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, MutexGuard},
+    sync::Arc,
 };
 
 use navarch_fake_cloud::agents::{Loads, NodeFault, health_report};
 use navarch_fleet::{AGENT_LABEL, NodeCommand, REPAIR_LABEL, RepairAction};
-use navarch_host::{Mutex, SharedRng};
+use navarch_host::{Mutex, MutexGuard, SharedRng};
 use navarch_proto::{
     api::{
         AckCommandRequest, CommandResult, GpuInfo, GpuMetrics, NodeMetadata, NodeMetrics,

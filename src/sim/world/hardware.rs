@@ -1,10 +1,10 @@
 use std::{
     collections::{BTreeMap, VecDeque},
-    sync::{Arc, MutexGuard},
+    sync::Arc,
 };
 
 use navarch_fleet::RepairAction;
-use navarch_host::Mutex;
+use navarch_host::{Mutex, MutexGuard};
 
 use crate::scenario::training_plan::TrainingPlan;
 

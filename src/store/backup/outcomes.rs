@@ -1,7 +1,7 @@
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 
 use navarch_fleet::FleetState;
-use navarch_host::Mutex;
+use navarch_host::{Mutex, MutexGuard};
 use navarch_proto::fleet::RecordBackup;
 use tokio::sync::Semaphore;
 

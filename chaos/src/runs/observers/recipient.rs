@@ -1,10 +1,7 @@
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, MutexGuard},
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use axum::{Json, Router, extract::State, http::StatusCode, routing::post};
-use navarch_host::Mutex;
+use navarch_host::{Mutex, MutexGuard};
 use serde::Deserialize;
 use tokio::net::TcpListener;
 

@@ -3,14 +3,14 @@ use std::{
     net::SocketAddr,
     pin::Pin,
     sync::{
-        Arc, MutexGuard,
+        Arc,
         atomic::{AtomicU64, Ordering},
     },
     task::{Context, Poll},
 };
 
 use futures::future::BoxFuture;
-use navarch_host::{Mutex, Network, ServerSocket, Stream, SystemNetwork};
+use navarch_host::{Mutex, MutexGuard, Network, ServerSocket, Stream, SystemNetwork};
 use tokio::io::{AsyncRead, ReadBuf, ReadHalf};
 use tokio_util::sync::{CancellationToken, WaitForCancellationFutureOwned};
 

@@ -1,7 +1,7 @@
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
-    sync::{Arc, MutexGuard},
+    sync::Arc,
     time::Duration,
 };
 
@@ -10,7 +10,7 @@ use navarch_fake_cloud::{
     audit_log::{AuditLogEntry, Effect},
     faults::FaultKind,
 };
-use navarch_host::{Mutex, SharedRng};
+use navarch_host::{Mutex, MutexGuard, SharedRng};
 use navarch_provider::{
     Machine, MachineState, ProviderError, Termination,
     fake::{

@@ -1,10 +1,7 @@
-use std::{
-    collections::BTreeMap,
-    sync::{Arc, MutexGuard},
-};
+use std::{collections::BTreeMap, sync::Arc};
 
 use navarch_fleet::{Instance, InstanceId};
-use navarch_host::Mutex;
+use navarch_host::{Mutex, MutexGuard};
 
 /// The setup progress of each machine, shared between the bootstrapper and the controller that
 /// enforces registration timeouts. Discarded when the leader session closes.

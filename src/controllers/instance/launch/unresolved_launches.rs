@@ -4,7 +4,7 @@ use std::{
 };
 
 use navarch_fleet::{FleetState, Instance, InstanceId, LogTime};
-use navarch_host::Mutex;
+use navarch_host::{Mutex, MutexGuard};
 
 /// Launch requests that may or may not have launched a machine. Shared by the provisioner, which
 /// sends them, and the orphans controller, which looks for their machines at the provider.
@@ -86,7 +86,7 @@ impl UnresolvedLaunches {
         sets.refused.retain(is_open);
     }
 
-    fn lock(&self) -> std::sync::MutexGuard<'_, LaunchSets> {
+    fn lock(&self) -> MutexGuard<'_, LaunchSets> {
         self.0.lock()
     }
 }
