@@ -105,7 +105,8 @@ impl Kubeconfig {
         }
         let mut digest = Digest::new(&SHA256);
         let identity_files = identity.iter().flat_map(|(certificate, key)| [certificate, key]);
-        [&text].into_iter().chain(&ca).chain(identity_files).for_each(|file| digest.update(file));
+        digest.update(text.as_bytes());
+        ca.iter().chain(identity_files).for_each(|file| digest.update(file));
         Ok(Self {
             server,
             namespace: context.namespace.unwrap_or_default(),
