@@ -27,7 +27,6 @@ macro_rules! event_kinds {
     };
 }
 
-// Append new kinds at the end, because library users may depend on the discriminants.
 event_kinds! {
     /// A replica began to act as the leader.
     SessionOpened = "session-opened";
