@@ -111,12 +111,13 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("store", &["cluster", "config"]),
     ("topology", &[]),
 ];
-const BASE: [&str; 3] = ["fleet", "host", "proto"];
+const BASE: [&str; 4] = ["analysis", "fleet", "host", "proto"];
 
 /// For each low-level crate that may not use all of [`BASE`], the complete list of allowed
 /// dependencies. Every crate may use `util`.
 const ALLOWED_AT_THE_BOTTOM: &[(&str, &[&str])] = &[
     ("agent-protocol", &["proto"]),
+    ("analysis", &["fleet", "proto"]),
     ("cluster", &["host", "proto"]),
     ("fleet", &["agent-protocol", "proto"]),
     ("fuzz", &["host"]),
@@ -262,9 +263,11 @@ fn restricted_third_party_libraries_are_used_only_by_allowlisted_crates() {
 }
 
 #[test]
-fn fleet_crate_has_no_async_runtime_network_or_randomness_dependency() {
-    for used in package("fleet").normal_dependencies() {
-        assert!(!["tokio", "tonic", "rand"].contains(&used), "fleet must not depend on {used}");
+fn fleet_and_analysis_have_no_async_runtime_network_or_randomness_dependency() {
+    for name in ["fleet", "analysis"] {
+        for used in package(name).normal_dependencies() {
+            assert!(!["tokio", "tonic", "rand"].contains(&used), "{name} must not use {used}");
+        }
     }
 }
 

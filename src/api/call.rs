@@ -4,6 +4,7 @@ use std::{
     time::Duration,
 };
 
+use navarch_analysis::{basic_node_info, conditions_info, holds_info, operation_info};
 use navarch_cluster::{Replica, ReplicaId};
 use navarch_connect::listener::ListenerCounts;
 use navarch_fleet::{Gate, LogTime, Node, NodeId};
@@ -252,10 +253,10 @@ impl Api {
                 .node_state(fleet, node, self.watched_until(fleet))
                 .name()
                 .to_owned(),
-            conditions: fleet.conditions_info(node, now),
-            holds: fleet.holds_info(node, now),
-            operation: node.operation().map(|operation| fleet.operation_info(operation, gate)),
-            ..node.to_info(seen)
+            conditions: conditions_info(&fleet, node, now),
+            holds: holds_info(&fleet, node, now),
+            operation: node.operation().map(|operation| operation_info(&fleet, operation, gate)),
+            ..basic_node_info(node, seen)
         }
     }
 }

@@ -2,6 +2,7 @@
 //! healthy, or as a ready spare, until it is marked as lost, so those counts are corrected using
 //! heartbeat times.
 
+use navarch_analysis::{pool_info, spares_info};
 use navarch_fleet::{FleetState, LogTime, NodeState, Pool};
 use navarch_proto::api::{PoolInfo, SparesInfo};
 use navarch_provider::drift::Drift;
@@ -17,7 +18,7 @@ const CURRENT_FOR_MS: u64 = 60_000;
 /// configuration, and the name of the autoscaler that made the last scaling decision, which may be
 /// a custom one.
 pub(crate) fn info(fleet: &FleetState, liveness: &Liveness, pool: &Pool, now: LogTime) -> PoolInfo {
-    let (name, info) = (pool.name.as_str(), fleet.pool_info(pool));
+    let (name, info) = (pool.name.as_str(), pool_info(fleet, pool));
     let drifted = Drift::current(fleet, name).map_or(0, |drift| drift.instances().len());
     let author = pool.decision.as_ref().and_then(|last| Autoscalers::author(&last.reason));
     let nodes = NodeCounts::of(fleet, liveness, fleet.nodes_in_pool(name), now);
@@ -67,7 +68,7 @@ pub(crate) fn spares(
     pool: &Pool,
     now: LogTime,
 ) -> Option<SparesInfo> {
-    let info = fleet.spares_info(pool, now)?;
+    let info = spares_info(fleet, pool, now)?;
     Some(SparesInfo { ready: ready_spares(fleet, liveness, pool.name.as_str(), now), ..info })
 }
 

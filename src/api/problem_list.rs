@@ -1,6 +1,7 @@
 //! The list of problems as a replica serves it.
 
-use navarch_fleet::{Feature, FleetState, LogTime, Problem, ProblemKind, Scope};
+use navarch_analysis::{Problem, ProblemKind, list_problems};
+use navarch_fleet::{Feature, FleetState, LogTime, Scope};
 use navarch_proto::api::ListReplicasResponse;
 
 use crate::redundancy::{Outlook, Redundancy, problems as of_group};
@@ -22,7 +23,7 @@ impl ProblemList {
         group: &ListReplicasResponse,
         now: LogTime,
     ) -> Self {
-        let (mut all, redundancy) = (fleet.problems(now), Redundancy::of(group));
+        let (mut all, redundancy) = (list_problems(fleet, now), Redundancy::of(group));
         // A group in trouble may be unable to record its own problems.
         for problem in of_group(group).into_iter().filter(|_| scope.is_all()) {
             match all.iter_mut().find(|one| one.key == problem.key) {

@@ -3,8 +3,8 @@
 
 use std::{collections::BTreeSet, fmt, time::Duration};
 
+use navarch_analysis::{Problem, ProblemKind};
 pub use navarch_cluster::ReplicaState;
-use navarch_fleet::{Problem, ProblemKind};
 use navarch_proto::api::{ListReplicasResponse, ReplicaInfo};
 
 /// Why the list of problems is incomplete on a replica that has no working leader.

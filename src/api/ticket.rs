@@ -4,7 +4,8 @@
 use std::collections::BTreeSet;
 
 use navarch_agent_protocol::process_names;
-use navarch_fleet::{IncidentClass, IncidentId, incident_text};
+use navarch_analysis::incident_text;
+use navarch_fleet::{IncidentClass, IncidentId};
 use navarch_proto::api::{GpuInfo, Incident, IncidentFault, IncidentRepair, ListIncidentsRequest};
 use navarch_util::{counted, one_line};
 use prost_types::Timestamp;

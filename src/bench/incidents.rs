@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use navarch_analysis::{due_changes, reliability};
 use navarch_fleet::{DAY_MS, ENVELOPE_FORMAT, EVIDENCE_LABEL, FleetState, HIGHEST_LEVEL, LogTime};
 use navarch_host::{Clock, FileLimit};
 use navarch_proto::{
@@ -110,7 +111,7 @@ impl Replay {
             Some(outcome::Result::Rejection(rejection)) => Err(Error::failed(rejection.message)),
             Some(outcome::Result::Accepted(accepted)) => {
                 let changed = accepted.changed_nodes.iter().map(String::as_str);
-                let plans = self.state.due_changes(changed, self.state.log_time());
+                let plans = due_changes(&self.state, changed, self.state.log_time());
                 plans.into_iter().try_for_each(|plan| self.apply(plan))
             }
             None => Ok(()),
@@ -153,7 +154,7 @@ impl Replay {
         let (since, by) = (Some(from_unix_ms(START_MS)), "fault".to_owned());
         let request = GetReliabilityRequest { since, by, ..GetReliabilityRequest::default() };
         let end = LogTime::from_ms(START_MS + (self.elapsed_ms + 1).next_multiple_of(DAY_MS));
-        self.state.reliability(&request, end).map_err(Error::failed)
+        reliability(&self.state, &request, end).map_err(Error::failed)
     }
 
     /// Spreads `incidents` XIDs evenly over a year and the nodes, and measures their cost.

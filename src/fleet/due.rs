@@ -1,11 +1,11 @@
 //! Computes when the leader must next expire node commands or delete old records.
 
 use crate::{
-    compat::feature::Feature,
     limits::{LONGEST_BACKOFF_MS, RETAIN_COMMANDS_MS, RETAIN_RULE_REMARKS_MS},
     node::{liveness::Liveness, model::Node},
     operation::model::Cause,
     pool::metrics::PoolMetrics,
+    replay::feature::Feature,
     state::FleetState,
     time::LogTime,
 };

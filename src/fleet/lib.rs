@@ -3,6 +3,9 @@
 //! This crate uses no clock, randomness, files or tasks. Time, ids and verdicts arrive in the log
 //! entry, so every replica computes the same state from the same log.
 //!
+//! Treat everything here as frozen: a change to a function that apply reaches changes the results of
+//! stored logs. The planner, problems, reports and API views are in `navarch-analysis`.
+//!
 //! Each domain, such as `node`, `operation` or `rollout`, has a folder, in which these names recur:
 //!
 //! | name | contents |
@@ -11,7 +14,6 @@
 //! | `table` | the records with their indexes; a record changes only through its table |
 //! | `apply` | validation and application of proposals |
 //! | `queries` | read-only methods of [`FleetState`] |
-//! | `wire` | conversion to API messages |
 //! | `codec` | conversion to and from snapshot records |
 //!
 //! All domains share these modules:
@@ -22,7 +24,7 @@
 //! | `proposal/` | [`FleetState::apply`], the only way to change the state |
 //! | `codec/` | versioned log entries and snapshots; the state hash |
 //! | `level` | [`required_level`], each proposal's feature level |
-//! | `compat/` | the features of each level, and the rules and texts of older levels |
+//! | `replay/` | the features of each level, and the rules, texts and planner of older levels |
 //! | `wording/` | stored texts that older levels word differently |
 //! | `event`, `journal`, `audit` | [`EventKind`], the event log and the audit log |
 //! | `outcome`, `idempotency_table` | [`Applied`], [`ApplyFault`]; outcomes stored by request id |
@@ -38,7 +40,6 @@ mod audit;
 mod breaker;
 mod check;
 mod codec;
-mod compat;
 mod config;
 mod cost;
 mod due;
@@ -59,10 +60,10 @@ mod operation;
 mod outcome;
 mod pause;
 mod pool;
-mod problem;
 mod proposal;
 mod provider;
 mod queries;
+mod replay;
 mod rollout;
 mod scheduler;
 mod state;
@@ -83,12 +84,13 @@ pub use breaker::model::{
 pub use check::queries::{ACTIVE_CHECKS_LABEL, sweep_name};
 pub use codec::{envelope::ENVELOPE_FORMAT, record::SnapshotError, snapshot::SNAPSHOT_FORMAT};
 #[doc(hidden)]
-pub use compat::feature::Feature;
-#[doc(hidden)]
 pub use cost::prices::{
     Price, UPPER_BOUND_NOTE, configured_price, market_of, price_key, price_or_on_demand,
 };
-pub use cost::{model::SpendingKey, spending::dollars};
+pub use cost::{
+    model::{SpendingKey, cost_by_day},
+    spending::dollars,
+};
 pub use event::EventKind;
 pub use group::adoption::Adoption;
 #[doc(hidden)]
@@ -108,11 +110,10 @@ pub use ids::{
 };
 #[doc(hidden)]
 pub use incident::evidence::{EVIDENCE_LABEL, EVIDENCE_UPLOAD};
-#[doc(hidden)]
-pub use incident::text as incident_text;
 pub use incident::{
+    ledger::{Account, Entry as LedgerEntry, Ledger, PRICE_UNITS},
     model::{IncidentClass, IncidentId, OUTAGE_BUCKETS_SECONDS, RepairOutcome},
-    report::ReliabilityGroup,
+    table::{IncidentTable, Stored as StoredIncident},
 };
 pub use instance::{
     launch_failures::{LaunchFailures, LaunchPlace},
@@ -130,22 +131,22 @@ pub use node::{
     liveness::{LastSeen, Liveness, Loss},
     model::{INSTANCE_LABEL, Node, POOL_LABEL},
     scheduling_state::{Drain, SchedulingState},
-};
-#[doc(hidden)]
-pub use operation::{
-    command_permit::CommandPermit,
-    decision::{Decision, Obstacle, Wait},
-    remedy::Remedy,
+    track_record::TRACKED_DAYS,
 };
 pub use operation::{
+    clocks::{Clocks, Countdowns},
+    draft::Draft,
     gate::{Denial, Gate, GateRule, Permit},
     hand_over::ReplaceMethod,
     hold::{DrainRequest, HoldOwner, OperatorHold},
-    lifecycle::LIFECYCLE_LEVEL,
+    lifecycle::{LIFECYCLE_LEVEL, Lifecycle},
     model::{Cause, FinishedStep, Operation, OperationId, OperationState, Step, StepResult},
+    need::{Need, preflight_reason},
+    projection::DRAIN_LIMIT_MS,
     repair_action::{Repair, RepairAction, RepairStep},
-    repairs::REPAIR_LABEL,
+    repairs::{AT_DEADLINE, REPAIR_LABEL},
     restarts::BY_PROVIDER,
+    transition::Transition,
 };
 pub use outcome::{Applied, ApplyFault};
 pub use pause::model::Pause;
@@ -153,7 +154,10 @@ pub use pause::model::Pause;
 pub use pool::{
     backoffs::doubled_delay_ms,
     external::EXTERNAL_PROVIDER,
-    launch_group::{gang_timeout_ms, launch_group_cost, launch_group_deadline},
+    launch_group::{
+        GANG_TIMEOUT_MS, gang_timeout_ms, incomplete_since, launch_group_cost,
+        launch_group_deadline,
+    },
     mode::Restriction,
 };
 pub use pool::{
@@ -161,14 +165,10 @@ pub use pool::{
     metrics::{PoolMetrics, ReportedValue},
     mode::Mode,
     model::{Pool, PoolCounts},
-    spares::{spares_shortfall, spares_summary},
-};
-#[doc(hidden)]
-pub use problem::{
-    model::{Problem, ProblemKind},
-    severity::Severity,
 };
 pub use provider::model::{Backoff, BackoffKey, Offering};
+#[doc(hidden)]
+pub use replay::feature::Feature;
 pub use rollout::{
     expected_driver::version_matches,
     id::RolloutId,
@@ -178,10 +178,8 @@ pub use rollout::{
 };
 #[doc(hidden)]
 pub use scheduler::occupancy::{
-    clearance::Clearance,
     dead_work::StoppedGpu,
     jobs::{describe_job, describe_jobs, describe_outcome},
-    permission::Permission,
     removal::JobRule,
     scope::{GPU_ORDER_LABEL, GPU_PARAMETER, RepairScope, SINGLE_RESET_LABEL},
     witnesses::{
@@ -189,11 +187,13 @@ pub use scheduler::occupancy::{
         Testimony, process_jobs,
     },
 };
-pub use scheduler::{model::SchedulerStatus, readiness::scales_by_demand};
+pub use scheduler::{
+    model::SchedulerStatus,
+    readiness::{SCHEDULER_RULE, scales_by_demand},
+};
 pub use state::{FleetState, Session};
-#[doc(hidden)]
-pub use text::some_of;
-pub use time::{DAY_MS, HOUR_MS, LogTime, Now};
+pub use text::{shell_command, shell_word, some_of};
+pub use time::{DAY_MS, HOUR_MS, LogTime, Now, ms_or_zero};
 pub use topology::location::{
     Domain, GUIDS_LABEL, LocationSource, NVLINK_LABEL, TOPOLOGY_LABEL, check_domain_name,
     check_path,

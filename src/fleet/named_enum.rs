@@ -1,4 +1,5 @@
 /// Defines an enum whose variants have names in the API and in snapshots.
+#[macro_export]
 macro_rules! named_enum {
     ($(#[$doc:meta])+ $type:ident { $($(#[$variant_doc:meta])+ $variant:ident = $name:literal,)+ }) => {
         $(#[$doc])+

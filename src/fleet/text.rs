@@ -1,4 +1,4 @@
-//! String interning and truncation.
+//! Interns, truncates and quotes strings.
 
 use std::{fmt::Display, sync::Arc};
 
@@ -45,9 +45,37 @@ pub fn some_of(names: impl IntoIterator<Item: Display>, most: usize) -> String {
     }
 }
 
+/// Returns `navarch VERB NAME`, with a name that is safe to paste into a shell.
+pub fn shell_command(verb: &str, name: &str) -> String {
+    let separator = if name.starts_with('-') { "-- " } else { "" };
+    format!("navarch {verb} {separator}{}", shell_word(name))
+}
+
+/// Quotes `text` for a POSIX shell, unless it needs no quotes.
+pub fn shell_word(text: &str) -> String {
+    let is_plain = |one: char| one.is_ascii_alphanumeric() || "-_./:".contains(one);
+    if !text.is_empty() && text.chars().all(is_plain) {
+        return text.to_owned();
+    }
+    format!("'{}'", text.replace('\'', r"'\''"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn name_in_a_shell_command_stays_one_argument() {
+        for (name, expected) in [
+            ("s1/rack-7", "s1/rack-7"),
+            ("", "''"),
+            ("a b;$HOME", "'a b;$HOME'"),
+            ("it's", r"'it'\''s'"),
+            ("--all", "-- --all"),
+        ] {
+            assert_eq!(shell_command("get", name), format!("navarch get {expected}"));
+        }
+    }
 
     #[test]
     fn equal_strings_share_one_allocation_and_interning_is_bounded() {

@@ -104,6 +104,6 @@ impl fmt::Display for LogTime {
 }
 
 /// Encodes an optional time for the wire, where 0 means unset.
-pub(crate) fn ms_or_zero(time: Option<LogTime>) -> u64 {
+pub fn ms_or_zero(time: Option<LogTime>) -> u64 {
     time.map_or(0, LogTime::as_ms)
 }

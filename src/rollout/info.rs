@@ -1,5 +1,6 @@
 //! Converts rollouts to API messages.
 
+use navarch_analysis::operation_info;
 use navarch_config::describe_window;
 use navarch_fleet::{
     FleetState, LogTime, Member, MemberState, Now, Readiness, Rollout, RolloutState,
@@ -67,7 +68,7 @@ pub fn nodes_info(fleet: &FleetState, rollout: &Rollout, now: LogTime) -> Vec<Ro
         let operation = operation.filter(|one| one.rollout == Some(rollout.id));
         let message = match (member.state, operation) {
             (MemberState::InProgress, Some(operation)) => {
-                let info = fleet.operation_info(operation, &mut gate);
+                let info = operation_info(fleet, operation, &mut gate);
                 format!("{}: {}", info.step, info.message)
             }
             (MemberState::InProgress, None) => replacement_wait(fleet, member, now),

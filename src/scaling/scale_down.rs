@@ -5,9 +5,9 @@ use std::{
     sync::Arc,
 };
 
+use navarch_analysis::incident_text;
 use navarch_fleet::{
     Cause, Condition, ConditionClass, FleetState, Instance, InstanceState, LogTime, Node, Pool,
-    incident_text,
 };
 use navarch_store::liveness::Liveness;
 use navarch_util::plural;

@@ -46,7 +46,7 @@ pub fn removal_order<'a>(
     // A node whose utilization is unknown is ranked as the busiest.
     let utilization =
         |node: &Node| last_seen(node).and_then(|seen| seen.utilization).unwrap_or(u8::MAX);
-    let suspects = fleet.suspects(fleet.nodes_in_pool(pool), fleet.log_time());
+    let suspects = navarch_analysis::suspects(fleet, fleet.nodes_in_pool(pool), fleet.log_time());
     let suspects: BTreeSet<_> = suspects.into_iter().map(|one| one.node_id).collect();
     let mut domains = BTreeMap::<_, (usize, usize)>::new();
     let staying = fleet.nodes_in_pool(pool).filter(|node| condition(node) > 0);

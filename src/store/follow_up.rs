@@ -1,5 +1,6 @@
 //! Plans the operations of the nodes that a write has changed, so that its caller sees their result.
 
+use navarch_analysis::due_changes;
 use navarch_host::Instant;
 
 use crate::{Author, Caller, Committed, FleetStore};
@@ -22,7 +23,7 @@ impl FleetStore {
         for _ in 0..ROUNDS {
             let ids = std::mem::take(&mut changed);
             let plans =
-                self.view().fleet.due_changes(ids.iter().map(String::as_str), self.log_time());
+                due_changes(&self.view().fleet, ids.iter().map(String::as_str), self.log_time());
             for plan in plans {
                 let Ok(done) = self.commit(caller, plan, &author, deadline).await else { return };
                 write.index = done.index;

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use navarch_analysis::{Problem, ProblemKind, last_known_problem};
 use navarch_cluster::{GroupStatus, ReplicaState, ReplicaStatus, Vitals};
-use navarch_fleet::{FleetState, LogTime, Problem, ProblemKind};
+use navarch_fleet::{FleetState, LogTime};
 
 use crate::FleetStore;
 
@@ -55,7 +56,7 @@ fn of_replica(fleet: &FleetState, replica: &ReplicaStatus) -> Option<Problem> {
     let problem = Problem::of_replica(name, state.as_str(), problem);
     match state {
         ReplicaState::Live => None,
-        ReplicaState::Unknown => fleet.last_known_problem(&problem.key),
+        ReplicaState::Unknown => last_known_problem(fleet, &problem.key),
         ReplicaState::Unhealthy => Some(problem.alert_after(UNHEALTHY_FOR)),
         ReplicaState::Behind | ReplicaState::Unreachable => Some(problem.alert_after(ABSENT_FOR)),
     }
@@ -65,7 +66,7 @@ fn full_disk(fleet: &FleetState, name: &str, vitals: Vitals) -> Option<Problem> 
     let text = format!("the disk of replica {name} is almost full; free space or enlarge it");
     let problem = Problem::new(ProblemKind::Disk, name, text, "navarch replica list -o wide");
     if vitals.disk_size_bytes == 0 {
-        return fleet.last_known_problem(&problem.key);
+        return last_known_problem(fleet, &problem.key);
     }
     let least = MIN_FREE_BYTES.min(vitals.disk_size_bytes / 100 * MIN_FREE_PERCENT);
     (vitals.disk_free_bytes < least).then(|| problem.alert_after(UNHEALTHY_FOR))
@@ -90,7 +91,7 @@ fn expiring_certificate(
     stages.into_iter().find_map(|(kind, within_ms)| {
         let problem = Problem::new(kind, name, &text, "navarch replica list -o json");
         if vitals == Vitals::default() {
-            return fleet.last_known_problem(&problem.key);
+            return last_known_problem(fleet, &problem.key);
         }
         (seconds > 0 && ends < now.plus_ms(within_ms)).then_some(problem)
     })

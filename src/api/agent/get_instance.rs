@@ -1,5 +1,6 @@
 use std::sync::Arc;
 
+use navarch_analysis::instance_info;
 use navarch_fleet::{FleetState, Instance};
 use navarch_proto::api::{GetInstanceRequest, GetInstanceResponse};
 use tonic::Status;
@@ -13,7 +14,7 @@ pub(crate) async fn get_instance(
 ) -> Result<Answer<GetInstanceResponse>, Status> {
     let view = call.view().await?;
     let instance = require_instance(&view.fleet, &request.instance_id)?;
-    let instance = Some(view.fleet.instance_info(instance));
+    let instance = Some(instance_info(&view.fleet, instance));
     Ok(Answer { message: GetInstanceResponse { instance }, index: view.index })
 }
 

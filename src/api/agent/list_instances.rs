@@ -1,3 +1,4 @@
+use navarch_analysis::instance_info;
 use navarch_fleet::Instance;
 use navarch_proto::api::{InstanceState, ListInstancesRequest, ListInstancesResponse};
 use tonic::Status;
@@ -22,7 +23,7 @@ pub(crate) async fn list_instances(
         matching,
         request.page_size,
         |instance| instance.id.as_str().to_owned(),
-        |instance| view.fleet.instance_info(instance),
+        |instance| instance_info(&view.fleet, instance),
     )?;
     Ok(Answer { message: ListInstancesResponse { instances, next_page_token }, index: view.index })
 }

@@ -1,7 +1,8 @@
 use std::time::Duration;
 
 use navarch_agent_protocol::{STOP_REASON, permit::Permit};
-use navarch_fleet::{CommandPermit, CommandState, FleetState, LogTime, NodeCommand};
+use navarch_analysis::{CommandPermit, command_permit};
+use navarch_fleet::{CommandState, FleetState, LogTime, NodeCommand};
 use navarch_proto::api::{self, PollCommandsRequest, PollCommandsResponse};
 use tonic::Status;
 
@@ -116,7 +117,7 @@ pub(crate) fn to_message(
 ) -> api::NodeCommand {
     let mut message = command.to_message();
     let parameters = &mut message.parameters;
-    let (permit, ends_wait) = match fleet.command_permit(command, now) {
+    let (permit, ends_wait) = match command_permit(fleet, command, now) {
         None => return message,
         Some(CommandPermit::Refused(reason)) => {
             // An agent of 0.2.0 ignores the reason, and must at least end no job.

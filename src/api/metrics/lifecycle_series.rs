@@ -1,6 +1,7 @@
 //! Metrics for node conditions, holds (reasons why a node is unschedulable), operations such as
 //! repairs, and rollouts. Only the leader exports them.
 
+use navarch_analysis::{conditions_info, holds_info, operation_info};
 use navarch_fleet::{FleetState, LogTime, MemberState};
 use prometheus_client::{
     encoding::EncodeLabelSet,
@@ -87,14 +88,14 @@ pub(crate) fn register(registry: &mut Registry, fleet: &FleetState, now: LogTime
     // only warnings.
     for node in fleet.nodes() {
         let pool = || super::gpu_series::pool_label(fleet, node).to_owned();
-        for one in fleet.conditions_info(node, now) {
+        for one in conditions_info(fleet, node, now) {
             conditions.get_or_create(&ConditionLabels { pool: pool(), class: one.class }).inc();
         }
-        for one in fleet.holds_info(node, now) {
+        for one in holds_info(fleet, node, now) {
             holds.get_or_create(&HoldLabels { pool: pool(), owner: one.owner }).inc();
         }
         if let Some(operation) = node.operation() {
-            let info = fleet.operation_info(operation, &mut gate);
+            let info = operation_info(fleet, operation, &mut gate);
             let (cause, step, state) = (info.cause, info.step, info.state);
             operations.get_or_create(&OperationLabels { pool: pool(), cause, step, state }).inc();
         }

@@ -1,6 +1,7 @@
 //! The metrics for the list of problems. Only the leader exports them.
 
-use navarch_fleet::{FleetState, LogTime, Problem, ProblemKind};
+use navarch_analysis::{Problem, ProblemKind, list_problems};
+use navarch_fleet::{FleetState, LogTime};
 use prometheus_client::{
     metrics::{family::Family, gauge::Gauge},
     registry::Registry,
@@ -22,7 +23,7 @@ pub(super) fn register(registry: &mut Registry, fleet: &FleetState, now: LogTime
     };
     // Export zeros, so that a `sum()` query returns 0 instead of no data.
     ProblemKind::ALL.iter().for_each(|kind| count(*kind, "", "firing", 0));
-    for one in fleet.problems(now) {
+    for one in list_problems(fleet, now) {
         // An agent may report any pool name, so only configured pools get a series.
         let pool = fleet.pool_of(&one.subject).filter(|pool| fleet.pool_spec(pool).is_some());
         count(one.kind, pool.unwrap_or_default(), alert_state(fleet, &one), 1);

@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeMap, sync::atomic::AtomicU64};
 
+use navarch_analysis::pool_info;
 use navarch_fleet::LogTime;
 use navarch_proto::api::{HealthStatus, NodeStatus, PoolInfo};
 use navarch_store::{LeadershipState, View};
@@ -268,7 +269,7 @@ fn pool_series(registry: &mut Registry, view: &View) {
         ("pool_max_nodes", "Maximum number of instances in a pool", |pool| pool.max_nodes),
         ("pool_failed_launches", failed, |pool| pool.failed_launches),
     ];
-    let pools: Vec<_> = view.fleet.pools().map(|pool| view.fleet.pool_info(pool)).collect();
+    let pools: Vec<_> = view.fleet.pools().map(|pool| pool_info(&view.fleet, pool)).collect();
     for (name, help, value) in families {
         let family = Family::<PoolLabels, Gauge>::default();
         let is_limit = matches!(name, "pool_min_nodes" | "pool_max_nodes");

@@ -1,6 +1,7 @@
 //! Acknowledges a problem, or removes its acknowledgment.
 
-use navarch_fleet::{DAY_MS, Problem, limits::MAX_ID_BYTES};
+use navarch_analysis::{Problem, named_problems, plan_acknowledgment};
+use navarch_fleet::{DAY_MS, limits::MAX_ID_BYTES};
 use navarch_proto::{
     api::{AcknowledgeProblemRequest, AcknowledgeProblemResponse},
     fleet::{AcknowledgeProblem, proposal::Kind},
@@ -31,7 +32,7 @@ pub(crate) async fn acknowledge_problem(
     };
     let proposal = AcknowledgeProblem { reason, until_ms, ..plan(&call, &name)? };
     let committed = call.propose(Kind::AcknowledgeProblem(proposal), &author).await?;
-    let problems = call.local_view().fleet.named_problems(&name, call.now());
+    let problems = named_problems(&call.local_view().fleet, &name, call.now());
     let problems = problems.iter().map(Problem::to_info).collect();
     Ok(Answer { message: AcknowledgeProblemResponse { problems }, index: committed.index })
 }
@@ -44,10 +45,10 @@ fn plan(call: &Call, name: &str) -> Result<AcknowledgeProblem, Status> {
         let mut pools = plan.parts.iter().map(|part| fleet.pool_of(&part.subject));
         scope.is_all() || pools.all(|pool| pool.is_some_and(|pool| scope.has(pool)))
     };
-    if let Some(plan) = fleet.plan_acknowledgment(name, call.now()).filter(is_own) {
+    if let Some(plan) = plan_acknowledgment(&fleet, name, call.now()).filter(is_own) {
         return Ok(plan);
     }
-    if call.local_view().fleet.named_problems(name, call.now()).is_empty() {
+    if named_problems(&call.local_view().fleet, name, call.now()).is_empty() {
         return Err(Status::not_found(format!(
             "{:?} is neither the key of a problem nor a node that has one; `navarch status -o \
              json` lists the problems with their keys",

@@ -103,7 +103,9 @@ pub(crate) async fn list_suspects(
         pools.entry(node.pool.as_ref().map_or("", |pool| pool.as_str())).or_default().push(node);
     }
     pools.retain(|pool, _| request.pool.is_empty() || request.pool == *pool);
-    let suspects = pools.into_values().flat_map(|nodes| view.fleet.suspects(nodes, call.now()));
+    let suspects = pools
+        .into_values()
+        .flat_map(|nodes| navarch_analysis::suspects(&view.fleet, nodes, call.now()));
     Ok(Answer { message: ListSuspectsResponse { suspects: suspects.collect() }, index: view.index })
 }
 

@@ -1,5 +1,6 @@
 use std::collections::{BTreeMap, HashMap};
 
+use navarch_analysis::{breakers_to_show, operation_info};
 use navarch_fleet::{Drain, FleetState, LogTime, Mode, Node, OperationState, SchedulingState};
 use navarch_proto::{
     api::{GetFleetStatusRequest, GetFleetStatusResponse, InstanceState},
@@ -41,7 +42,7 @@ pub(crate) async fn get_fleet_status(
     };
     let fleet = &view.fleet;
     let (now, watched) = (call.api.store.log_time(), call.api.watched_until(fleet));
-    let open_breakers: Vec<_> = fleet.breakers_to_show(now).collect();
+    let open_breakers: Vec<_> = breakers_to_show(fleet, now).collect();
     let single = call.api.liveness.single_replica_nodes(fleet);
     let pools =
         fleet.pools().map(|pool| crate::pool_info::info(fleet, &call.api.liveness, pool, watched));
@@ -161,13 +162,13 @@ fn needing_attention(call: &Call, view: &View, now: LogTime) -> GetFleetStatusRe
             .all
             .iter()
             .take(MAX_PROBLEMS)
-            .map(navarch_fleet::Problem::to_info)
+            .map(navarch_analysis::Problem::to_info)
             .collect(),
         problem_count: u32::try_from(problems.all.len()).unwrap_or(u32::MAX),
         acknowledged_problem_count: u32::try_from(acknowledged).unwrap_or(u32::MAX),
         problems_incomplete: problems.incomplete.unwrap_or_default().to_owned(),
         unhealthy_nodes: nodes.map(|node| api.node_info(view, node, &mut gate)).collect(),
-        blocked_operations: named.map(|one| fleet.operation_info(one, &mut gate)).collect(),
+        blocked_operations: named.map(|one| operation_info(&fleet, one, &mut gate)).collect(),
         blocked_operation_count: u32::try_from(blocked.len()).unwrap_or(u32::MAX),
         rollouts: super::current_rollouts(fleet, api.store.now()),
         long_maintenance_count: u32::try_from(held.len()).unwrap_or(u32::MAX),

@@ -1,5 +1,6 @@
 //! Lists, reads and annotates incidents, and reports reliability.
 
+use navarch_analysis::reliability;
 use navarch_fleet::{FleetState, IncidentClass, IncidentId, LogTime};
 use navarch_proto::{
     api::{
@@ -117,7 +118,7 @@ pub(crate) fn report(
     request: &GetReliabilityRequest,
     now: LogTime,
 ) -> Result<GetReliabilityResponse, Status> {
-    let report = fleet.reliability(request, now).map_err(Status::invalid_argument)?;
+    let report = reliability(fleet, request, now).map_err(Status::invalid_argument)?;
     if report.rows.is_empty() {
         require_pool(fleet, &request.pool)?;
     }

@@ -8,7 +8,8 @@ use axum::{
     response::{IntoResponse as _, Response},
 };
 use maud::{Html, html};
-use navarch_fleet::{Feature, IncidentClass, incident_text as text};
+use navarch_analysis::incident_text as text;
+use navarch_fleet::{Feature, IncidentClass};
 use navarch_proto::api::{Incident, ListIncidentsRequest};
 use serde::Deserialize;
 use tonic::Status;

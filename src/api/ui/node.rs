@@ -1,4 +1,5 @@
 use maud::{Html, html};
+use navarch_analysis::command_info;
 use navarch_fleet::{EventKind, LogTime, Mode, Node, NodeState, SchedulingState};
 use navarch_proto::api::{CommandInfo, GetNodeMetricsResponse};
 
@@ -176,7 +177,7 @@ fn facts(ctx: &PageContext, node: &Node) -> Html {
 
 fn commands(ctx: &PageContext, id: &str) -> Html {
     let commands: Vec<CommandInfo> =
-        ctx.fleet.commands_of(id).iter().rev().take(10).map(|one| one.to_info()).collect();
+        ctx.fleet.commands_of(id).iter().rev().take(10).map(|one| command_info(one)).collect();
     html! {
         @if !commands.is_empty() {
             section class="card" id="commands" data-live {

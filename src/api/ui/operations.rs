@@ -8,6 +8,7 @@ use axum::{
     response::Response,
 };
 use maud::{Html, html};
+use navarch_analysis::operation_info;
 use navarch_fleet::{Operation, OperationState};
 use navarch_proto::api::OperationInfo;
 
@@ -55,7 +56,7 @@ fn table(ctx: &PageContext, id: &str, title: &str, operations: &[&Operation]) ->
             @if operations.is_empty() { p class="more soft" { "None." } } @else {
                 table class="operations" {
                     thead { tr { @for name in ["Operation", "Node", "State", "Created", "Steps", "Reason"] { th scope="col" { (name) } } } }
-                    tbody { @for one in operations.iter().take(MAX_ROWS) { (row(ctx, &ctx.fleet.operation_info(one, &mut gate))) } }
+                    tbody { @for one in operations.iter().take(MAX_ROWS) { (row(ctx, &operation_info(&ctx.fleet, one, &mut gate))) } }
                 }
             }
             @if operations.len() > MAX_ROWS {

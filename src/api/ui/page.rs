@@ -7,7 +7,8 @@ use std::{
 };
 
 use maud::{DOCTYPE, Html, html};
-use navarch_fleet::{FleetState, LogTime, Node, NodeNumber, NodeState, Problem, ProblemKind};
+use navarch_analysis::{Problem, ProblemKind, breaker_info};
+use navarch_fleet::{FleetState, LogTime, Node, NodeNumber, NodeState};
 use navarch_store::View;
 
 use super::{
@@ -110,7 +111,7 @@ impl PageContext {
             @for (key, breaker) in open {
                 p class="banner red" role="status" {
                     b { "Replacements are stopped in " (untrusted(&format!("{key:#}"))) "." } " " (untrusted(breaker.reason(self.now)))
-                    (crate::operator::breaker::list_breakers::recovery(&self.fleet.breaker_info(key, self.now)))
+                    (crate::operator::breaker::list_breakers::recovery(&breaker_info(&self.fleet, key, self.now)))
                 }
             }
         }

@@ -1,4 +1,5 @@
 use maud::{Html, html};
+use navarch_analysis::selection_gap;
 use navarch_fleet::Pool;
 
 use super::{
@@ -29,7 +30,7 @@ pub(super) fn pool(ctx: &PageContext, pool: &Pool, by_topology: bool) -> Html {
                     @if info.retiring { span class="pill" { "being removed" } }
                 }
                 p class="why" { (state_of(ctx, pool, short)) }
-                @if let Some((what, remedy)) = ctx.fleet.selection_gap(pool) { p { "Members: " (untrusted(&what)) "; " (untrusted(&remedy)) } }
+                @if let Some((what, remedy)) = selection_gap(&ctx.fleet, pool) { p { "Members: " (untrusted(&what)) "; " (untrusted(&remedy)) } }
                 @if !info.scale_down_held.is_empty() { p { "Scale-down is blocked: " (untrusted(&info.scale_down_held)) } }
                 @if !info.replacement_held.is_empty() { p { "Replacements are blocked: " (untrusted(&info.replacement_held)) } }
             }
@@ -107,7 +108,7 @@ fn costs(ctx: &PageContext, name: &str) -> Html {
                 dt { "Per hour" } dd { @if cost.is_unknown() { "unknown" } @else { (money(cost.dollars)) } }
                 dt { "This month" } dd { @if cost.is_unknown() && spent <= 0.0 { "unknown" } @else { (money(spent)) } }
                 @if let Some(caveat) = cost.caveat() { dt { "Each sum here" } dd { (caveat) } }
-                @if let Some(spares) = &spares { dt { "Spares" } dd { (navarch_fleet::spares_summary(spares)) } }
+                @if let Some(spares) = &spares { dt { "Spares" } dd { (navarch_analysis::spares_summary(spares)) } }
                 @if let Some(budget) = budget {
                     @let percent = percent_of(spent, budget.dollars_a_month);
                     dt { "Cost budget" }

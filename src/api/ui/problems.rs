@@ -1,7 +1,8 @@
 //! The list of problems, with the buttons for their remedies and their acknowledgment.
 
 use maud::{Html, html};
-use navarch_fleet::{Feature, LogTime, Problem, ProblemKind, RepairAction, Severity};
+use navarch_analysis::{Problem, ProblemKind, Severity};
+use navarch_fleet::{Feature, LogTime, RepairAction};
 
 use super::{
     form::action_form,

@@ -8,7 +8,8 @@ use axum::{
     response::Response,
 };
 use maud::{Html, html};
-use navarch_fleet::{IncidentClass, ReliabilityGroup, incident_text as text};
+use navarch_analysis::{ReliabilityGroup, incident_text as text};
+use navarch_fleet::IncidentClass;
 use navarch_proto::api::{
     GetReliabilityRequest, GetReliabilityResponse, ReliabilityInterval, ReliabilityRow,
 };

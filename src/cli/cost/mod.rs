@@ -64,7 +64,7 @@ impl CostArguments {
         for (pool, info) in &answer.spares {
             invocation
                 .printer
-                .line(&format!("spares of {pool}: {}", navarch_fleet::spares_summary(info)))?;
+                .line(&format!("spares of {pool}: {}", navarch_analysis::spares_summary(info)))?;
         }
         for line in check_lines(&answer.check_gpu_seconds) {
             invocation.printer.line(&line)?;

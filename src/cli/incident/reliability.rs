@@ -1,8 +1,9 @@
 //! `navarch reliability`: availability, fault rates, repair times and lost GPU-hours.
 
 use clap::{Args, builder::PossibleValuesParser};
+use navarch_analysis::{ReliabilityGroup, incident_text as text};
 use navarch_client::rpc::GetReliability;
-use navarch_fleet::{Feature, ReliabilityGroup, incident_text as text};
+use navarch_fleet::Feature;
 use navarch_proto::api::{GetReliabilityRequest, GetReliabilityResponse, ReliabilityRow};
 use navarch_util::{counted, one_line};
 

@@ -1,4 +1,5 @@
-use navarch_fleet::{describe_job, incident_text as text};
+use navarch_analysis::incident_text as text;
+use navarch_fleet::describe_job;
 use navarch_proto::api::{ClassTotal, GpuInfo, Incident, ReliabilityRow, RepairTotal};
 use prost_types::Timestamp;
 

@@ -1,8 +1,8 @@
 //! Detects whether the group has stopped acting on machines and schedulers, so that a command does
 //! not report an effect that will not happen.
 
+use navarch_analysis::ProblemKind;
 use navarch_client::rpc::GetFleetStatus;
-use navarch_fleet::ProblemKind;
 use navarch_proto::api;
 use navarch_util::one_line;
 

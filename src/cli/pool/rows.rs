@@ -120,7 +120,7 @@ fn note(pool: &PoolInfo, now_ms: u64) -> Cell {
     }
     match pool.spares.filter(|spares| spares.wanted > 0) {
         Some(spares) => {
-            let why = navarch_fleet::spares_shortfall(pool).map(|why| format!(": {why}"));
+            let why = navarch_analysis::spares_shortfall(pool).map(|why| format!(": {why}"));
             let why = why.unwrap_or_default();
             format!("{reason}; {} of {} spares ready{why}", spares.ready, spares.wanted).into()
         }

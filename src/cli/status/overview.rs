@@ -1,7 +1,8 @@
 use std::collections::{BTreeSet, HashMap};
 
+use navarch_analysis::ProblemKind;
 use navarch_api::redundancy::{Outlook, Redundancy, UNWATCHED};
-use navarch_fleet::{HIGHEST_LEVEL, ProblemKind};
+use navarch_fleet::HIGHEST_LEVEL;
 use navarch_proto::api::{self, ControllerReport, ReplicaInfo};
 use navarch_util::{one_line, plural};
 

@@ -166,7 +166,7 @@ fn status_begins_with_the_problems_and_omits_raft_while_all_replicas_are_live() 
     overview.group.replicas = vec![replica(1, true, Some(80)), replica(2, true, None)];
     overview.group = with_states(overview.group);
     let text = "the circuit breaker of pool a is open, so nothing is replaced";
-    let problem = navarch_fleet::Problem::new(ProblemKind::Breaker, "", text, "navarch list");
+    let problem = navarch_analysis::Problem::new(ProblemKind::Breaker, "", text, "navarch list");
     let report = |name: &str| ControllerReport {
         controller: name.to_owned(),
         summary: "stopped".to_owned(),

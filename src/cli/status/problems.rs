@@ -1,7 +1,8 @@
 //! The problems and the nodes that are out of service, as `status` and `top` print them.
 
+use navarch_analysis::{Problem, ProblemKind, Severity};
 use navarch_api::{node_counts::NodeCounts, redundancy};
-use navarch_fleet::{Feature, NodeState, Problem, ProblemKind, Severity};
+use navarch_fleet::{Feature, NodeState};
 use navarch_proto::api::{GetFleetStatusResponse, NodeInfo, ProblemInfo};
 use navarch_util::one_line;
 

@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use navarch_fleet::{FleetState, LogTime, Problem};
+use navarch_analysis::Problem;
+use navarch_fleet::{FleetState, LogTime};
 use navarch_proto::fleet::{EndAcknowledgments, end_acknowledgments::Ended, proposal::Kind};
 
 /// The maximum number of acknowledgments in one log entry.

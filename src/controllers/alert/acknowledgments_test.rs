@@ -1,4 +1,5 @@
-use navarch_fleet::{FleetState, PoolName, Scope, Severity};
+use navarch_analysis::{Severity, list_problems, plan_acknowledgment};
+use navarch_fleet::{FleetState, PoolName, Scope};
 use navarch_proto::fleet::{
     AcknowledgeProblem, BreakerCounts, BreakerScope, EndAcknowledgments, HoldPool, RecordBreaker,
     RejectionCode, end_acknowledgments::Ended, proposal::Kind,
@@ -12,7 +13,7 @@ const NONE: [&str; 0] = [];
 impl Fixture {
     fn acknowledgment(&self, name: &str, reason: &str, seconds: u64) -> Kind {
         let now = self.world.store.log_time();
-        let plan = self.world.fleet().plan_acknowledgment(name, now).expect(name);
+        let plan = plan_acknowledgment(&self.world.fleet(), name, now).expect(name);
         let until_ms = if seconds == 0 { 0 } else { now.as_ms() + seconds * 1_000 };
         Kind::AcknowledgeProblem(AcknowledgeProblem { reason: reason.to_owned(), until_ms, ..plan })
     }
@@ -70,7 +71,7 @@ async fn acknowledged_problem_stays_listed_without_an_alert_until_the_time_is_up
     let mut bytes = Vec::new();
     state.write_snapshot(&mut bytes).unwrap();
     let restored = FleetState::read_snapshot(&mut &bytes[..]).unwrap();
-    assert_eq!(restored.problems(fleet.world.store.log_time()), fleet.listed());
+    assert_eq!(list_problems(&restored, fleet.world.store.log_time()), fleet.listed());
     fleet.run(60).await;
     assert_eq!(
         (fleet.alerts(), fleet.endings()),
@@ -210,6 +211,7 @@ async fn pool_scoped_view_has_the_acknowledgment_of_a_shared_problem_without_its
     fleet.world.accept(Kind::RecordBreaker(open));
     fleet.acknowledge("breaker/the fleet", HOUR).await;
     let view = fleet.world.fleet().within(&Scope::new(vec![PoolName::new("a").unwrap()]));
-    let seen = view.problems(fleet.world.store.log_time())[0].to_info().acknowledgment.unwrap();
+    let seen =
+        list_problems(&view, fleet.world.store.log_time())[0].to_info().acknowledgment.unwrap();
     assert_eq!((&*seen.reason, &*seen.actor), ("", ""));
 }

@@ -1,7 +1,8 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use navarch_fleet::{Alert, FleetState, Severity};
+use navarch_analysis::Severity;
+use navarch_fleet::{Alert, FleetState};
 use navarch_notify::{AlertMessage, AlertWebhook, NotifyError};
 use navarch_proto::fleet::{NotificationsSpec, RecordAlert, proposal::Kind, record_alert::Step};
 use navarch_store::leader::{Controller, LeaderSession, Report};

@@ -4,8 +4,9 @@ use std::{
 };
 
 use async_trait::async_trait;
+use navarch_analysis::{Problem, ProblemKind, last_known_problem, problems_with};
 use navarch_fleet::{
-    Alert, EventKind, Feature, FleetState, LogTime, Problem, ProblemKind,
+    Alert, EventKind, Feature, FleetState, LogTime,
     limits::{MAX_ALERTS, MAX_ID_BYTES},
 };
 use navarch_host::Instant;
@@ -59,7 +60,7 @@ impl Alerts {
         let first_seen = |key: &str| before.get(key).copied().unwrap_or((now, log_now));
         let has_lasted = |one: &Problem| now.since(first_seen(&one.key).0) >= one.lasting;
         detected.retain_mut(|one| {
-            let (known, seen) = (fleet.last_known_problem(&one.key), first_seen(&one.key));
+            let (known, seen) = (last_known_problem(fleet, &one.key), first_seen(&one.key));
             let is_confirmed = !one.is_tentative || known.is_some() || has_lasted(one);
             one.since = known.and_then(|known| known.since).or(one.since).or(Some(seen.1));
             // A problem that is only carried over has not been seen to last.
@@ -73,7 +74,7 @@ impl Alerts {
         detected.sort_by_key(|one| one.kind);
         detected.truncate(MAX_ALERTS);
         let mut steps = self.records(fleet, &detected, now);
-        let all = fleet.problems_with(detected, log_now);
+        let all = problems_with(fleet, detected, log_now);
         let parts: BTreeSet<_> = all.iter().flat_map(|one| &one.parts).collect();
         let mut due = BTreeSet::new();
         for one in all.iter().filter(|one| !one.is_hidden || parts.contains(&one.key)) {

@@ -1,5 +1,6 @@
 use std::sync::Arc;
 
+use navarch_analysis::list_problems;
 use navarch_proto::fleet::{
     ApplyFleetSpec, BreakerScope, Budget, HoldPool, OverrideBreaker, RecordBreaker,
 };
@@ -48,7 +49,7 @@ async fn pool_that_cannot_launch_its_spare_is_short() {
     let world = TestFleet::new(vec![spec]);
     world.running("i1", "a");
     world.accept(Kind::HoldPool(HoldPool { pool: "a".to_owned(), reason: "sold out".to_owned() }));
-    let problems = world.fleet().problems(world.store.log_time());
+    let problems = list_problems(&world.fleet(), world.store.log_time());
     assert_eq!(problems[0].text, "pool a has 1 of 2 machines, including spares: sold out");
 }
 
@@ -124,7 +125,7 @@ async fn zone_breaker_alert_is_suppressed_only_by_the_breaker_of_a_pool_in_that_
             world.accept(Kind::RecordBreaker(open));
         }
         let now = LogTime::from_ms(world.store.log_time_ms());
-        assert_eq!(world.fleet().problems(now).len(), alerts, "pool {open_pool}");
+        assert_eq!(list_problems(&world.fleet(), now).len(), alerts, "pool {open_pool}");
     }
 }
 
@@ -158,7 +159,7 @@ async fn health_policy_that_the_leader_cannot_load_is_a_problem_until_it_is_repl
         let spec = Some(spec);
         world.accept(Kind::ApplyFleetSpec(ApplyFleetSpec { spec, ..ApplyFleetSpec::default() }));
         world.reconcile(&mut controller);
-        let listed = world.fleet().problems(LogTime::from_ms(world.now_ms()));
+        let listed = list_problems(&world.fleet(), LogTime::from_ms(world.now_ms()));
         assert_eq!(listed.into_iter().map(|one| one.key).collect::<String>(), expected);
         assert_eq!(keys(&world).concat(), expected);
     }

@@ -1,6 +1,7 @@
 use std::sync::Arc;
 
-use navarch_fleet::{HIGHEST_LEVEL, NodeState, Problem, ProblemKind, Scope};
+use navarch_analysis::{Problem, ProblemKind, list_problems};
+use navarch_fleet::{HIGHEST_LEVEL, NodeState, Scope};
 use navarch_proto::{
     api::ControllerReport,
     fleet::{NotifierSpec, PausePool, SlurmSpec, proposal::Kind},
@@ -23,7 +24,7 @@ use crate::{
 
 impl Fixture {
     pub(crate) fn listed(&self) -> Vec<Problem> {
-        self.world.fleet().problems(self.world.store.log_time())
+        list_problems(&self.world.fleet(), self.world.store.log_time())
     }
 
     /// Returns each problem's kind and number of nodes.
@@ -152,7 +153,7 @@ async fn pool_scoped_view_has_the_problem_of_a_shared_scheduler_without_its_erro
     assert!(fleet.listed()[0].text.contains("slurmctld"));
     let seen_by = |pool: &str| {
         let scope = Scope::new(vec![navarch_fleet::PoolName::new(pool).unwrap()]);
-        fleet.world.fleet().within(&scope).problems(fleet.world.store.log_time())
+        list_problems(&fleet.world.fleet().within(&scope), fleet.world.store.log_time())
     };
     assert!(!seen_by("a")[0].text.contains("slurmctld") && seen_by("b").is_empty());
 }

@@ -2,7 +2,8 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use navarch_fleet::{FleetState, LogTime, Node, NodeState, Problem, ProblemKind, Step};
+use navarch_analysis::{Problem, ProblemKind, last_known_problem};
+use navarch_fleet::{FleetState, LogTime, Node, NodeState, Step, shell_command};
 use navarch_health::HealthEvaluator;
 use navarch_proto::api::ControllerReport;
 use navarch_provider::CallCounts;
@@ -30,7 +31,7 @@ pub(crate) fn last_known(fleet: &FleetState, kind: ProblemKind) -> impl Iterator
     let own = keys.filter(move |key| key.starts_with(kind.name()) && !Problem::is_combined(key));
     let own: BTreeSet<_> = own.collect();
     own.into_iter()
-        .filter_map(|key| fleet.last_known_problem(key))
+        .filter_map(|key| last_known_problem(fleet, key))
         .filter(move |one| one.kind == kind)
 }
 
@@ -112,7 +113,7 @@ fn duplicate(node: &Node) -> Problem {
         node.id
     );
     let problem = Problem::of_node(ProblemKind::DuplicateNode, node, text);
-    problem.with_next(Problem::command("get", node.id.as_str())).alert_after(FAILING_FOR)
+    problem.with_next(shell_command("get", node.id.as_str())).alert_after(FAILING_FOR)
 }
 
 fn lacks_secret(node: &Node) -> Problem {
@@ -122,7 +123,7 @@ fn lacks_secret(node: &Node) -> Problem {
         node.id
     );
     let problem = Problem::of_node(ProblemKind::DuplicateNode, node, text);
-    let next = Problem::command("node reset-secret", node.id.as_str());
+    let next = shell_command("node reset-secret", node.id.as_str());
     problem.with_next(next).alert_after(FAILING_FOR)
 }
 
@@ -132,9 +133,9 @@ impl ProblemSource for Arc<CallCounts> {
         let problem = |name: &str| {
             let id = format!("{name}/failing");
             let Some(failures) = self.failures_in_a_row(name) else {
-                return fleet.last_known_problem(&format!("{}/{id}", ProblemKind::Provider));
+                return last_known_problem(fleet, &format!("{}/{id}", ProblemKind::Provider));
             };
-            let (text, next) = (self.failure(name)?, Problem::command("provider check", name));
+            let (text, next) = (self.failure(name)?, shell_command("provider check", name));
             // A single failed call raises no alert.
             let lasting = if failures > 1 { FAILING_FOR } else { Duration::MAX };
             Some(Problem::new(ProblemKind::Provider, &id, text, next).alert_after(lasting))

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use navarch_analysis::breaker_problem_key;
 use navarch_fleet::{BreakerCounts, BreakerKey, FleetState};
 use navarch_proto::fleet::{EndAcknowledgments, end_acknowledgments::Ended, proposal::Kind};
 
@@ -22,7 +23,7 @@ impl AcknowledgedBreakers {
     ) -> Option<Kind> {
         let open = assessments.iter().filter(|(key, _)| fleet.breaker(key).is_some());
         let counts: BTreeMap<_, _> =
-            open.map(|(key, seen)| (key.problem_key(), seen.counts)).collect();
+            open.map(|(key, seen)| (breaker_problem_key(key), seen.counts)).collect();
         let (before, mut ended) = (std::mem::take(&mut self.0), Vec::new());
         for record in fleet.acknowledgments() {
             let Some(BreakerCounts { lost, silent, unhealthy, .. }) = counts.get(&record.key)

@@ -1,3 +1,4 @@
+use navarch_analysis::plan_acknowledgment;
 use navarch_fleet::EventKind;
 use navarch_proto::{
     api::HealthStatus,
@@ -324,7 +325,7 @@ async fn acknowledgment_of_a_pools_breaker_ends_when_more_nodes_go_silent() {
     leader.live(&world, 100, 0).await;
     leader.live(&world, 300, 13).await;
     let now = LogTime::from_ms(world.now_ms());
-    let plan = world.fleet().plan_acknowledgment("breaker/pool a", now).unwrap();
+    let plan = plan_acknowledgment(&world.fleet(), "breaker/pool a", now).unwrap();
     let (reason, until_ms) = ("known".to_owned(), now.as_ms() + 86_400_000);
     world.accept(Kind::AcknowledgeProblem(fleet::AcknowledgeProblem { reason, until_ms, ..plan }));
     for (silent, is_acknowledged) in [(13, true), (12, true), (13, true), (16, false)] {

@@ -5,6 +5,7 @@ use std::sync::{
     atomic::{AtomicBool, Ordering},
 };
 
+use navarch_analysis::suspects;
 use navarch_fleet::{ACTIVE_CHECKS_LABEL, FleetState, LogTime, Node, PROGRAMS_LABEL, PoolName};
 use navarch_proto::{
     api::{ActiveCheck, CommandResult, NodeStatus, Sweep, SweepState, SweepTrigger},
@@ -112,7 +113,7 @@ impl Fixture {
     fn suspects(&self) -> usize {
         let fleet = self.world.fleet();
         let now = LogTime::from_ms(to_unix_ms(&self.sweep().created_at.unwrap()));
-        fleet.suspects(fleet.nodes_in_pool("a"), now).len()
+        suspects(&fleet, fleet.nodes_in_pool("a"), now).len()
     }
 
     /// Acknowledges check commands with each node's output, until none remain.

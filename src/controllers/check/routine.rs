@@ -69,7 +69,8 @@ pub(super) fn due(
 ) -> Option<StartSweep> {
     let name = pool.name.as_str();
     let suspects = check.when().any(|one| one == SweepTrigger::Suspicion);
-    let suspects = suspects.then(|| fleet.suspects(fleet.nodes_in_pool(name), now));
+    let suspects =
+        suspects.then(|| navarch_analysis::suspects(fleet, fleet.nodes_in_pool(name), now));
     let suspects: BTreeSet<_> = suspects.into_iter().flatten().map(|one| one.node_id).collect();
     let is_available = |node: &&Arc<Node>| {
         workload.is_idle(fleet, node, now) && fleet.check_obstacle(node, check, now).is_none()

@@ -1,6 +1,7 @@
 //! Below feature level 4, the state machine plans operations by rules that cannot change. The leader
 //! ends those that no longer fit their nodes.
 
+use navarch_analysis::lacks_drain;
 use navarch_fleet::{
     Cause, Feature, FleetState, Instance, LogTime, Node, Occupancy, Operation, Step,
 };
@@ -18,7 +19,7 @@ pub(crate) fn plan(
     let operation = node.operation().filter(|_| !fleet.supports(Feature::LeaderPlans))?;
     let reason = match operation.cause {
         Cause::Unreachable
-            if fleet.supports(Feature::Occupancy) && fleet.lacks_drain(node, operation) =>
+            if fleet.supports(Feature::Occupancy) && lacks_drain(fleet, node, operation) =>
         {
             "the node has to be drained first"
         }

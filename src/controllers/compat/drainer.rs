@@ -1,5 +1,6 @@
 //! Below feature level 3, a drain can finish although its node is not known to be free.
 
+use navarch_analysis::permissions;
 use navarch_fleet::{Drain, Feature, FleetState, LogTime, Node, Observed};
 
 /// Returns whether a drain has finished and needs no more polls, because no operation depends on it.
@@ -25,6 +26,6 @@ pub(crate) fn is_overdue(fleet: &FleetState, node: &Node, now: LogTime) -> bool 
 pub(crate) fn gives_up(fleet: &FleetState, node: &Node, seen: &Observed, now: LogTime) -> bool {
     !fleet.supports(Feature::Occupancy)
         && (is_overdue(fleet, node, now)
-            || fleet.permissions(node, now).any(|one| one.deadline() <= now))
+            || permissions(fleet, node, now).any(|one| one.deadline() <= now))
         && seen.has_had_grace(now)
 }

@@ -5,7 +5,8 @@ use std::{
 };
 
 use async_trait::async_trait;
-use navarch_fleet::{EventKind, FleetState, PoolName, ProblemKind, SchedulingState};
+use navarch_analysis::ProblemKind;
+use navarch_fleet::{EventKind, FleetState, PoolName, SchedulingState};
 use navarch_host::Instant;
 use navarch_notify::{Notice, Notifier, NotifyError};
 use navarch_proto::api::FleetEvent;

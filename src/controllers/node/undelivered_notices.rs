@@ -2,7 +2,8 @@
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
-use navarch_fleet::{FleetState, LogTime, Node, Problem, ProblemKind};
+use navarch_analysis::{Problem, ProblemKind};
+use navarch_fleet::{FleetState, LogTime, Node};
 use navarch_host::Mutex;
 
 use crate::{

@@ -1,5 +1,6 @@
 //! Tests that a drain deadline kills no jobs during a pool pause, observe mode or an open breaker.
 
+use navarch_analysis::deadline_advice;
 use navarch_proto::{
     api::StartRolloutRequest,
     fleet::{
@@ -121,7 +122,7 @@ async fn manual_repair_has_a_default_deadline_only_on_a_faulty_node_even_in_main
     request_reboot(&fleet);
     fleet.run(0).await;
     assert_eq!(fleet.deadline(NODE), None);
-    let advice = fleet.world.fleet().deadline_advice(&fleet.world.node(NODE));
+    let advice = deadline_advice(&fleet.world.fleet(), &fleet.world.node(NODE));
     assert_eq!(advice.unwrap(), "`scheduler.drain_deadline` sets a deadline");
     fleet.event(NODE, xid(119, "reset-gpu", "m-i1-gpu0")).await;
     fleet.run(600).await;

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use navarch_analysis::{breakers_to_show, pool_info};
 use navarch_fleet::{InstanceState, LogTime, NVLINK_LABEL, TOPOLOGY_LABEL};
 use navarch_proto::fleet::{BreakerForce, BreakerScope, OverrideBreaker, PoolSpec, proposal::Kind};
 
@@ -45,7 +46,7 @@ impl Fixture {
 
     fn incidents(&self) -> Vec<String> {
         let (fleet, now) = (self.world.fleet(), LogTime::from_ms(self.world.now_ms()));
-        fleet.breakers_to_show(now).map(|one| format!("{}: {}", one.name, one.reason)).collect()
+        breakers_to_show(&fleet, now).map(|one| format!("{}: {}", one.name, one.reason)).collect()
     }
 
     fn spare_racks(&self) -> Vec<String> {
@@ -73,7 +74,10 @@ async fn rack_outage_opens_one_circuit_breaker_and_replaces_no_node_until_an_ope
     assert_eq!(fleet.incidents(), ["spine-0/leaf-1: 18 of 18 nodes are unreachable"]);
     assert_eq!((fleet.world.events("breaker-opened").len(), fleet.alerts().len()), (1, 1));
     let state = fleet.world.fleet();
-    assert_eq!((fleet.wanted(), state.pool_info(state.pool("a").unwrap()).healthy_nodes), (72, 54));
+    assert_eq!(
+        (fleet.wanted(), pool_info(&state, state.pool("a").unwrap()).healthy_nodes),
+        (72, 54)
+    );
     // The pool grows by 10% per hour to cover for the unreachable rack. Neither the extra machines
     // nor a lower target cause a termination.
     for wanted in [79, 86, 90, 90] {

@@ -3,7 +3,8 @@
 
 use std::{sync::Arc, time::Duration};
 
-use navarch_fleet::{InstanceState, LogTime, Remedy};
+use navarch_analysis::{Remedy, decide};
+use navarch_fleet::{InstanceState, LogTime};
 use navarch_proto::{
     api::NodeStatus,
     fleet::{CreateOperation, PausePool, RetryOperation, proposal::Kind},
@@ -209,9 +210,7 @@ async fn host_repair_does_not_clear_a_fault_of_the_new_boot() {
 
 fn remedy(fleet: &Fixture) -> Option<Remedy> {
     let state = fleet.world.fleet();
-    state
-        .gate(LogTime::from_ms(fleet.world.now_ms()))
-        .decide(&fleet.world.node(NODE), None)
+    decide(&mut state.gate(LogTime::from_ms(fleet.world.now_ms())), &fleet.world.node(NODE), None)
         .wait()
         .and_then(|wait| wait.remedy)
 }

@@ -1,6 +1,7 @@
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
+use navarch_analysis::clear_step;
 use navarch_fleet::{
     EventKind, FleetState, LogTime, Node, Operation, OperationId, OperationState, ReplaceMethod,
     Step,
@@ -144,7 +145,7 @@ async fn request(
     let node = fleet.node(id)?;
     let operation = node.operation().filter(|one| one.step() == Some(Step::HandOver))?;
     let target = operation.hand_over.as_ref()?;
-    let clearance = fleet.clear(node, &schedulers.observe(&fleet, node, now), now).ok()?;
+    let clearance = clear_step(&fleet, node, &schedulers.observe(&fleet, node, now), now).ok()?;
     let permit = fleet.gate(now).check(node, Step::HandOver, clearance.witness()).ok()?;
     leader.check_lease().ok()?;
     leader.crash_point("request", "before");

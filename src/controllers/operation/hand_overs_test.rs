@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use navarch_analysis::{forecast, list_problems};
 use navarch_fleet::{FleetState, LogTime, OperationState};
 use navarch_proto::{
     api::{HealthEventType, HealthStatus, NodeStatus, StartRolloutRequest},
@@ -105,7 +106,8 @@ impl Owned {
     }
 
     pub(super) fn problems(&self) -> Vec<&'static str> {
-        let all = self.fleet.world.fleet().problems(LogTime::from_ms(self.fleet.world.now_ms()));
+        let all =
+            list_problems(&self.fleet.world.fleet(), LogTime::from_ms(self.fleet.world.now_ms()));
         all.iter().map(|one| one.kind.name()).collect()
     }
 
@@ -177,7 +179,7 @@ async fn accepted_hand_over_survives_a_restore_and_is_not_repeated() {
     let (fleet, now) = (owned.fleet.world.fleet(), LogTime::from_ms(restored_ms));
     let incident = fleet.incident(fleet.open_incident_id("e1").unwrap(), now).unwrap();
     assert_eq!(incident.repairs[0].outcome, "pending");
-    assert!(fleet.forecast().pools.iter().all(|pool| pool.name != "x"), "x launches nothing");
+    assert!(forecast(&fleet).pools.iter().all(|pool| pool.name != "x"), "x launches nothing");
     owned.fleet.world.accept(Kind::EndAdoption(EndAdoption::default()));
     owned.run(30).await;
     assert_eq!(owned.fleet.progress("e1"), "fault await-owner running");

@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
-use navarch_fleet::{
-    AgentTestimony, GPU_PROCESSES_LABEL, InstanceState, LogTime, Occupancy, Problem, Step,
-};
+use navarch_analysis::{Problem, clear_call};
+use navarch_fleet::{AgentTestimony, GPU_PROCESSES_LABEL, InstanceState, LogTime, Occupancy, Step};
 use navarch_proto::{
     api::{GpuMetrics, GpuProcesses, Incident, NodeStatus},
     fleet::{
@@ -296,7 +295,7 @@ fn may_terminate(fleet: &Fixture) -> bool {
         fleet.world.accept(step);
     }
     let state = fleet.world.fleet();
-    state.clear_call(state.instance("i1").unwrap(), Step::Terminate, |_| seen, now).is_ok()
+    clear_call(&state, state.instance("i1").unwrap(), Step::Terminate, |_| seen, now).is_ok()
 }
 
 fn drain(fleet: &Fixture) {

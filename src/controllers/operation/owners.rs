@@ -2,7 +2,8 @@
 
 use std::{fmt::Display, sync::Arc};
 
-use navarch_fleet::{Clearance, Node, Operation, Permit, ReplaceMethod};
+use navarch_analysis::Clearance;
+use navarch_fleet::{Node, Operation, Permit, ReplaceMethod};
 use navarch_notify::{NotifyError, ReplaceRequest};
 use navarch_proto::{
     api::HealthEventType,

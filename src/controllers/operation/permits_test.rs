@@ -1,6 +1,7 @@
 //! What an agent is permitted to do with a command, and what the leader does when it comes back.
 
-use navarch_fleet::{CommandPermit, GPU_PROCESSES_LABEL, LogTime};
+use navarch_analysis::{CommandPermit, command_permit};
+use navarch_fleet::{GPU_PROCESSES_LABEL, LogTime};
 use navarch_proto::{
     api::{
         HealthStatus::{Unhealthy, Unknown},
@@ -37,7 +38,7 @@ pub(super) async fn fail(fleet: &mut Fixture, is_busy: bool) {
 
 fn permit(fleet: &Fixture) -> CommandPermit {
     let now = LogTime::from_ms(fleet.world.now_ms());
-    fleet.world.fleet().command_permit(&fleet.command(NODE).unwrap(), now).unwrap()
+    command_permit(&fleet.world.fleet(), &fleet.command(NODE).unwrap(), now).unwrap()
 }
 
 #[rstest]

@@ -1,10 +1,13 @@
 use std::collections::BTreeMap;
 
 use navarch_agent_protocol::command_failure::is_gpu_in_use;
+use navarch_analysis::{
+    Clearance, Decision, Obstacle, Wait, clear_step, decide, due_changes, may_replace_reset,
+    needs_refresh,
+};
 use navarch_fleet::{
-    Cause, Clearance, Decision, Denial, Feature, FleetState, GPU_PARAMETER, Gate, GateRule,
-    Instance, LogTime, Node, Observed, Obstacle, Occupancy, Operation, RepairScope, Step, Wait,
-    limits::MAX_REFRESHED, process_jobs,
+    Cause, Denial, Feature, FleetState, GPU_PARAMETER, Gate, GateRule, Instance, LogTime, Node,
+    Observed, Occupancy, Operation, RepairScope, Step, limits::MAX_REFRESHED, process_jobs,
 };
 use navarch_proto::api::JobRecord;
 use navarch_proto::fleet::{
@@ -116,8 +119,8 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         let entry =
             |node: &Node, waits_for: String| Entry { node_id: node.id.to_string(), waits_for };
         let (due, current): (Vec<_>, Vec<_>) =
-            fleet.tracked_nodes().partition(|node| fleet.needs_refresh(node, now));
-        let changes = fleet.due_changes(due.into_iter().map(|node| node.id.as_str()), now);
+            fleet.tracked_nodes().partition(|node| needs_refresh(fleet, node, now));
+        let changes = due_changes(fleet, due.into_iter().map(|node| node.id.as_str()), now);
         let mut refreshed = Vec::new();
         let mut operations: Vec<_> =
             current.into_iter().filter_map(|node| Some((node, node.operation()?))).collect();
@@ -267,7 +270,7 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         // A reset ends no process, so only the next repair can end a job whose time is up.
         let is_over = matches!(witness, Witness::Busy | Witness::Dead)
             || (!node.reports_gpu_processes() && fleet.is_past_deadline(node, self.now));
-        (is_over && fleet.may_replace_reset(node) && was_refused())
+        (is_over && may_replace_reset(fleet, node) && was_refused())
             .then_some("the driver refuses the reset while a job has the GPUs open")
     }
 
@@ -322,7 +325,7 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         let seen = self.schedulers.observe_within(self.fleet, node, &scope, self.now);
         let is_accepted =
             node.administrative.unfinished_drain().is_some_and(|drain| drain.accepted);
-        let clearance = self.fleet.clear(node, &seen, self.now).ok()?;
+        let clearance = clear_step(self.fleet, node, &seen, self.now).ok()?;
         let reason = match clearance.witness() {
             Witness::Busy => gave_up(&seen.occupancy),
             Witness::Dead => format!("only dead work is left: {}", seen.occupancy.work()),
@@ -363,7 +366,7 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         step: Step,
     ) -> Result<AdvanceOperation, Delay> {
         let seen = self.observe(node, step);
-        let clearance = match self.gate.decide(node, Some(&seen)) {
+        let clearance = match decide(&mut self.gate, node, Some(&seen)) {
             Decision::Wait(Wait { on: Obstacle::Gate(denial), .. }) => {
                 return Err(Delay::Denied(denial));
             }

@@ -1,7 +1,8 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use navarch_fleet::{Decision, FleetState, Gate, LogTime, Node, Obstacle, Step};
+use navarch_analysis::{Decision, Obstacle, decide};
+use navarch_fleet::{FleetState, Gate, LogTime, Node, Step};
 use navarch_store::leader::{Controller, LeaderSession, Report};
 
 use crate::{provider::providers::Providers, scheduler::schedulers::Schedulers};
@@ -21,7 +22,7 @@ pub(crate) struct Power {
 /// Returns whether the next step of a lost node's operation depends on the node's work.
 fn depends_on_work(gate: &mut Gate<'_>, node: &Node) -> bool {
     let Some(operation) = node.operation().filter(|_| node.is_lost()) else { return false };
-    match gate.decide(node, None) {
+    match decide(gate, node, None) {
         Decision::Nothing => false,
         Decision::Act { .. } => true,
         Decision::Wait(wait) => match wait.on {

@@ -3,9 +3,13 @@
 
 use std::{cell::OnceCell, collections::BTreeMap, time::Duration};
 
+use navarch_analysis::{
+    Decision, Problem, ProblemKind, clear_call, clear_step, deadline_advice, decide,
+    operation_info, permissions,
+};
 use navarch_fleet::{
-    Cause, Decision, FleetState, Gate, GateRule, JobRule, LogTime, Node, Observed, Occupancy,
-    Operation, OperationState, Pool, Problem, ProblemKind, SchedulingState, Step,
+    Cause, FleetState, Gate, GateRule, JobRule, LogTime, Node, Observed, Occupancy, Operation,
+    OperationState, Pool, SchedulingState, Step, shell_command,
 };
 use navarch_scaling::{ScaleDownPlan, surplus};
 
@@ -59,7 +63,7 @@ impl Waits {
             None | Some("") => ("its jobs may still be running", "agent"),
             Some(confirmation) => (confirmation, "machine"),
         };
-        let deadline = fleet.permissions(node, now).map(|one| one.deadline()).min();
+        let deadline = permissions(fleet, node, now).map(|one| one.deadline()).min();
         let gets_deadline = node.faults().next().is_some()
             || (is_manual && fleet.request_wait_ms(node, now).is_some());
         let when = deadline.map(|at| format!("at {}", at.to_timestamp()));
@@ -76,7 +80,7 @@ impl Waits {
             (None, Some(instance)) => format!(
                 "the machine is kept; start the {what}, or end its jobs with `{} --force` or \
                  `--deadline DURATION`",
-                Problem::command("instance terminate", instance.id.as_str())
+                shell_command("instance terminate", instance.id.as_str())
             ),
             (None, None) => format!("the machine is kept; start the {what}"),
         };
@@ -91,7 +95,7 @@ impl Waits {
             return None;
         }
         let text = format!("pool {name} cannot scale down: {why}");
-        let (id, next) = (format!("pool/{name}"), Problem::command("explain pool", name));
+        let (id, next) = (format!("pool/{name}"), shell_command("explain pool", name));
         let problem = Problem::new(ProblemKind::Waiting, &id, text, next).about("pool", name);
         // Machines that keep serving are listed at once, because nothing else shows their cost.
         let lasting = Duration::from_millis(LONG_MS);
@@ -128,14 +132,14 @@ impl Waits {
         }
         let seen = self.0.observe_within(fleet, node, &fleet.drain_scope(node), now);
         let is_clear = match terminating {
-            Some(one) => fleet.clear_call(one, Step::Terminate, |_| seen.clone(), now).is_ok(),
+            Some(one) => clear_call(fleet, one, Step::Terminate, |_| seen.clone(), now).is_ok(),
             // Only an operation acts on a clearance. An operator's drain waits until the node is free.
             None if node.operator_hold().is_some() && !seen.is_free() => {
-                matches!(gate.decide(node, Some(&seen)), Decision::Act { clearance: Some(_), .. })
+                matches!(decide(gate, node, Some(&seen)), Decision::Act { clearance: Some(_), .. })
             }
-            None => fleet.clear(node, &seen, now).is_ok() && seen.obstacle.is_none(),
+            None => clear_step(fleet, node, &seen, now).is_ok() && seen.obstacle.is_none(),
         };
-        let deadline = fleet.permissions(node, now).map(|one| one.deadline()).min();
+        let deadline = permissions(fleet, node, now).map(|one| one.deadline()).min();
         let is_in_time = ends_in_time(deadline, &seen, now);
         if is_clear || (is_in_time && seen.obstacle.is_none()) {
             return None;
@@ -157,7 +161,7 @@ impl Waits {
         };
         let text = describe(node, &seen, deadline, now);
         let Some(instance) = terminating else {
-            let advice = fleet.deadline_advice(node).filter(|_| deadline.is_none());
+            let advice = deadline_advice(fleet, node).filter(|_| deadline.is_none());
             return Some((
                 advice.map_or(text.clone(), |advice| format!("{text}; {advice}")),
                 lasting,
@@ -227,7 +231,7 @@ fn for_step(fleet: &FleetState, gate: &mut Gate<'_>, node: &Node, now: LogTime) 
         return None;
     }
     let rule =
-        gate.decide(node, None).wait().and_then(|wait| wait.denial().map(|denial| denial.rule));
+        decide(gate, node, None).wait().and_then(|wait| wait.denial().map(|denial| denial.rule));
     let is_deliberate = match rule {
         Some(GateRule::Budget | GateRule::Needed | GateRule::NotDrained) => false,
         Some(GateRule::Rollout) => fleet.rollout_of(operation).is_some_and(|one| !one.is_at_work()),
@@ -235,7 +239,7 @@ fn for_step(fleet: &FleetState, gate: &mut Gate<'_>, node: &Node, now: LogTime) 
         // A rollout waits for its maintenance window before it drains a node.
         None => operation.cause == Cause::Planned && step == Step::Drain,
     };
-    let info = fleet.operation_info(operation, gate);
+    let info = operation_info(fleet, operation, gate);
     (!is_deliberate && info.deadline.is_none()).then(|| {
         let (id, cause, message) = (operation.id, operation.cause, info.message);
         format!(

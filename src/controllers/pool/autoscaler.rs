@@ -2,6 +2,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use futures::future::join_all;
+use navarch_analysis::awaits_plan;
 use navarch_fleet::{
     EventKind, FleetState, InstanceState, LogTime, Node, Now, Pool, Step, limits::MAX_REASON_BYTES,
     needs_demand,
@@ -207,7 +208,7 @@ fn unavailable(fleet: &FleetState, now_ms: u64) -> BTreeMap<&str, UnavailableCou
         let is_due = compat::autoscaler::is_to_be_replaced(fleet, node, now_ms);
         // A node's operation is planned in a later log entry than its loss or its fault.
         let may_be_repaired =
-            || is_in_repair(fleet, node) || fleet.awaits_plan(node, LogTime::from_ms(now_ms));
+            || is_in_repair(fleet, node) || awaits_plan(fleet, node, LogTime::from_ms(now_ms));
         unavailable.to_be_replaced += u32::from(is_due.unwrap_or_else(may_be_repaired));
     }
     pools

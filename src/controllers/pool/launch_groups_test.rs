@@ -2,7 +2,8 @@
 
 use std::collections::BTreeMap;
 
-use navarch_fleet::{HIGHEST_LEVEL, InstanceState, ProblemKind, dollars};
+use navarch_analysis::{ProblemKind, list_problems};
+use navarch_fleet::{HIGHEST_LEVEL, InstanceState, dollars};
 use navarch_proto::fleet::{
     Autoscaling, Budget, Demand, FailInstance, FailureKind, NotifierSpec, PausePool,
     RecordPurchase, RecordTermination, RetryPool, SlurmSpec, Workload, autoscaling::Strategy,
@@ -143,7 +144,7 @@ impl Fixture {
     }
 
     fn has_problem(&self) -> bool {
-        let problems = self.world.fleet().problems(self.now());
+        let problems = list_problems(&self.world.fleet(), self.now());
         problems.iter().any(|one| one.kind == ProblemKind::LaunchGroup)
     }
 }

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use navarch_fleet::{FleetState, Problem, ProblemKind};
+use navarch_analysis::{Problem, ProblemKind};
+use navarch_fleet::FleetState;
 use navarch_proto::fleet::PoolSpec;
 use navarch_scaling::{Autoscalers, Cause};
 

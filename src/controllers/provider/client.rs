@@ -1,6 +1,7 @@
 use std::ops::Deref;
 
-use navarch_fleet::{Clearance, Permit};
+use navarch_analysis::Clearance;
+use navarch_fleet::Permit;
 use navarch_provider::{HostFault, Provider, ProviderError, Restart, Termination};
 
 /// A wrapper of a provider's client whose disruptive methods, such as `terminate`, require a

@@ -1,5 +1,6 @@
 //! Tests of rollouts that do not replace machines, such as reboots.
 
+use navarch_analysis::list_problems;
 use navarch_config::parse_window;
 use navarch_fleet::{AGENT_LABEL, LogTime, PROGRAMS_LABEL};
 use navarch_proto::{
@@ -239,7 +240,7 @@ async fn problem_of_a_node_that_a_rollout_left_cordoned_says_what_else_is_wrong_
 }
 
 fn assert_one_problem(fleet: &Fixture, part: &str) {
-    let problems = fleet.world.fleet().problems(LogTime::from_ms(fleet.world.now_ms()));
+    let problems = list_problems(&fleet.world.fleet(), LogTime::from_ms(fleet.world.now_ms()));
     assert_eq!(problems.iter().filter(|one| one.text.contains(part)).count(), 1, "{problems:?}");
 }
 

@@ -4,6 +4,7 @@
 //! then released like any other when its operation ends. A cordon that comes back after that has no
 //! repair to end it, so a change of leader cannot lift one twice.
 
+use navarch_analysis::awaits_only_scheduler;
 use navarch_fleet::{Feature, FleetState, Instance, LogTime, Mode, Node};
 use navarch_proto::fleet::SchedulerNodeRecord;
 use navarch_scheduler::{LiftableCordon, Scheduler, SchedulerNode};
@@ -60,7 +61,7 @@ pub(super) fn is_obsolete(
         return false;
     }
     let taken_ms = node.scheduler.as_ref().map_or(0, |status| status.taken_over_ms);
-    if let Some(operation) = node.operation().filter(|_| fleet.awaits_only_scheduler(node, now)) {
+    if let Some(operation) = node.operation().filter(|_| awaits_only_scheduler(fleet, node, now)) {
         return (operation.has_tried_repair() || !cordon.is_from_check)
             && operation.started_at.is_some_and(|at| taken_ms < at.as_ms());
     }

@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use navarch_fleet::{FleetState, HOUR_MS, LogTime, Mode, Node, PoolName, Problem, ProblemKind};
+use navarch_analysis::{Problem, ProblemKind};
+use navarch_fleet::{FleetState, HOUR_MS, LogTime, Mode, Node, PoolName, shell_command};
 use navarch_scheduler::{Meaning, SchedulerNode};
 
 use super::{
@@ -120,7 +121,7 @@ impl Subject<'_> {
     /// Returns a problem of the node's pool, because one change helps all of its nodes.
     fn harmful_taint(&self, cause: &str, text: String) -> Problem {
         let pool = self.node.pool.as_ref().map_or("", PoolName::as_str);
-        let next = Problem::command("explain node", self.node.id.as_str());
+        let next = shell_command("explain node", self.node.id.as_str());
         let problem =
             Problem::new(ProblemKind::HarmfulTaint, &format!("{cause}/{pool}"), text, next);
         if pool.is_empty() { problem } else { problem.about("pool", pool) }

@@ -3,7 +3,8 @@
 
 use std::time::Duration;
 
-use navarch_fleet::{FleetState, LogTime, Mode, Node, Problem, ProblemKind, some_of};
+use navarch_analysis::{Problem, ProblemKind, last_known_problem};
+use navarch_fleet::{FleetState, LogTime, Mode, Node, some_of};
 use navarch_scheduler::{OutOfService, Scheduler, SchedulerNode};
 use navarch_store::leader::{LeaderSession, Report};
 
@@ -82,7 +83,7 @@ impl ProblemSource for StrandedPods {
                 SchedulerAnswer::Fresh(view) => view,
                 SchedulerAnswer::NoScheduler => return None,
                 SchedulerAnswer::NotYet | SchedulerAnswer::Silent(_) => {
-                    return fleet.last_known_problem(&problem.key);
+                    return last_known_problem(fleet, &problem.key);
                 }
             };
             let seen = view.node(node.id.as_str()).filter(|seen| {

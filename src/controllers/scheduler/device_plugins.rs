@@ -7,6 +7,7 @@
 use std::collections::BTreeMap;
 
 use futures::future::join_all;
+use navarch_analysis::awaits_only_scheduler;
 use navarch_fleet::{ConditionSource, Feature, FleetState, LogTime, Mode, Node};
 use navarch_proto::fleet::not_ready::Verdict;
 use navarch_scheduler::{Scheduler, SchedulerNode};
@@ -145,7 +146,7 @@ impl Subject<'_> {
     fn may_restart(&self) -> bool {
         let Self { fleet, node, seen, now } = *self;
         let is_healthy = match node.operation() {
-            Some(_) => fleet.awaits_only_scheduler(node, now),
+            Some(_) => awaits_only_scheduler(fleet, node, now),
             None => {
                 !node.is_lost()
                     && (node.unusable().is_some() || node.has_joined_scheduler())
@@ -171,7 +172,7 @@ impl Subject<'_> {
         if self.may_open() {
             return Some(PluginState::AwaitsUncordon);
         }
-        if node.is_being_verified() && !fleet.awaits_only_scheduler(node, now) {
+        if node.is_being_verified() && !awaits_only_scheduler(fleet, node, now) {
             return Some(PluginState::Starting);
         }
         let has_verdict = node.unusable().is_some_and(|one| one.verdict() != Verdict::Unspecified);
@@ -181,7 +182,7 @@ impl Subject<'_> {
     /// Returns whether the node would accept jobs as soon as it offers its GPUs.
     fn may_open(&self) -> bool {
         let Self { fleet, node, now, .. } = *self;
-        fleet.awaits_only_scheduler(node, now)
+        awaits_only_scheduler(fleet, node, now)
             && node.operator_hold().is_none()
             && node.spare_since.is_none()
             && !node.health.latched

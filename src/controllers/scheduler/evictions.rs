@@ -3,7 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use navarch_fleet::{Cause, FleetState, Gate, LogTime, Mode, Node, Permission, RepairScope};
+use navarch_analysis::{Permission, awaits_plan, dead_work_permission, permissions};
+use navarch_fleet::{Cause, FleetState, Gate, LogTime, Mode, Node, RepairScope};
 use navarch_proto::fleet::NarrowScope;
 use navarch_scheduler::{Ending, SchedulerNode, Spared, Work};
 
@@ -148,13 +149,13 @@ impl Planner<'_> {
         }
         let gpus = self.view.job_gpus(self.fleet, node, seen);
         let subject = Subject { node, seen, gpus: &gpus };
-        for permission in self.fleet.permissions(node, self.now) {
+        for permission in permissions(self.fleet, node, self.now) {
             orders.has_deadline = true;
             self.add_working(&mut orders, subject, evicted, permission);
         }
         let scope = self.fleet.scope(node);
         evicted.has_only_dead_processes = false;
-        if let Some(permission) = self.gate.dead_work_permission(node) {
+        if let Some(permission) = dead_work_permission(&mut self.gate, node) {
             orders.has_deadline = true;
             if permission.deadline() <= self.now {
                 self.add_dead(&mut orders, subject, evicted, &permission);
@@ -221,7 +222,7 @@ impl Planner<'_> {
         let (dead, working): (Vec<&Work>, Vec<&Work>) =
             staying.iter().filter(|job| moves(job)).partition(|job| gpus.is_stopped(job));
         let must_wait = !dead.is_empty()
-            || fleet.awaits_plan(node, self.now)
+            || awaits_plan(fleet, node, self.now)
             || (self.has_just_asked(node) && working.iter().any(|job| gpus.lacks_uses_of(job)));
         let can_repair =
             staying.iter().all(|job| moves(job)) && fleet.stop_reason(node, self.now).is_none();

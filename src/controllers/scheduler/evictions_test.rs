@@ -1,5 +1,6 @@
 //! Tests when a scheduler's jobs are signaled and evicted, and what is recorded about them.
 
+use navarch_analysis::basic_node_info;
 use navarch_proto::{
     api::{DecidingEvent, HealthEventType, HealthStatus, JobOutcome},
     fleet::{
@@ -129,7 +130,7 @@ async fn machine_stays_for_the_grace_period_of_an_evicted_job() {
     assert_eq!(world.orders_within(120).await, ["evict n1"]);
     world.orders_within(540).await;
     assert!(world.fleet.instance("i1").is_live());
-    assert!(!world.fleet.node("m-i1").to_info(None).drained);
+    assert!(!basic_node_info(&world.fleet.node("m-i1"), None).drained);
     world.orders_within(120).await;
     assert!(!world.fleet.instance("i1").is_live());
     assert_eq!(world.records().last(), Some(&("job 17".to_owned(), JobOutcome::Evicted)));

@@ -1,5 +1,6 @@
 use std::sync::Arc;
 
+use navarch_analysis::suspects;
 use navarch_proto::fleet::{NotifierSpec, SlurmSpec};
 use navarch_scheduler::{FinishedWork, WorkResult};
 
@@ -36,7 +37,7 @@ async fn finished_job_is_counted_once_despite_leader_changes() {
         assert_eq!((report.steps, report.failed), (steps, 0));
     }
     let fleet = world.fleet();
-    let suspects = fleet.suspects(fleet.nodes(), fleet.log_time());
+    let suspects = suspects(&fleet, fleet.nodes(), fleet.log_time());
     assert_eq!(
         suspects.iter().map(|one| (&*one.node_id, one.jobs)).collect::<Vec<_>>(),
         [("m-i1", 3)]

@@ -3,9 +3,8 @@
 
 use std::{collections::BTreeMap, fmt, time::Duration};
 
-use navarch_fleet::{
-    FleetState, Instance, Liveness, LogTime, Node, PoolName, Problem, ProblemKind,
-};
+use navarch_analysis::{Problem, ProblemKind, last_known_problem};
+use navarch_fleet::{FleetState, Instance, Liveness, LogTime, Node, PoolName, shell_command};
 use navarch_scheduler::SchedulerNode;
 
 use super::{
@@ -201,7 +200,7 @@ impl Schedulers {
         let answer = self.of(fleet, &instance.pool, now_ms);
         if instance.adopted && instance.is_live() && matches!(answer, SchedulerAnswer::NoScheduler)
         {
-            let terminate = Problem::command("instance terminate", instance.id.as_str());
+            let terminate = shell_command("instance terminate", instance.id.as_str());
             return Some(format!(
                 "the machine was adopted, and may be running jobs; start its agent, or run `{terminate}`"
             ));
@@ -228,7 +227,7 @@ impl ProblemSource for Schedulers {
             // A problem lasts while there is no fresh poll result, for example after a leader change.
             if matches!(protection, Protection::NotPolled | Protection::NoResponse(_)) {
                 let causes = ["busy", "unidentified", "unknown", "not-cordoned"].into_iter();
-                problems.extend(causes.filter_map(|cause| fleet.last_known_problem(&key(cause))));
+                problems.extend(causes.filter_map(|cause| last_known_problem(fleet, &key(cause))));
             }
         }
         problems

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use navarch_analysis::{dispute, selection_gap};
 use navarch_fleet::Mode;
 use navarch_proto::{
     api::NodeStatus,
@@ -85,12 +86,12 @@ impl Racks {
     }
 
     fn dispute(&self, node: &str) -> String {
-        format!("{:?}", self.fleet.world.fleet().dispute(&self.fleet.world.node(node)))
+        format!("{:?}", dispute(&self.fleet.world.fleet(), &self.fleet.world.node(node)))
     }
 
     fn gap(&self) -> Option<String> {
         let fleet = self.fleet.world.fleet();
-        fleet.selection_gap(fleet.pool("racks").unwrap()).map(|(what, _)| what)
+        selection_gap(&fleet, fleet.pool("racks").unwrap()).map(|(what, _)| what)
     }
 }
 

@@ -1,6 +1,7 @@
 //! Tests how Navarch lives beside the marks of other controllers.
 
-use navarch_fleet::{LogTime, ProblemKind};
+use navarch_analysis::{ProblemKind, list_problems};
+use navarch_fleet::LogTime;
 use navarch_proto::fleet::Workload;
 use navarch_scheduler::Mark;
 
@@ -57,7 +58,10 @@ async fn sleeping_nodes_are_never_lost_and_open_no_breaker() {
     );
     let state = cluster.fleet.world.liveness.node_state(&fleet, fleet.node("s1").unwrap(), now);
     assert!(!state.is_failed(), "{state}");
-    assert_eq!(fleet.problems(now).into_iter().map(|one| one.text).collect::<Vec<_>>(), [""; 0]);
+    assert_eq!(
+        list_problems(&fleet, now).into_iter().map(|one| one.text).collect::<Vec<_>>(),
+        [""; 0]
+    );
     cluster.fleet.event(NODE, xid(79, "reboot", "")).await;
     cluster.calls_within(20, "").await;
     assert_eq!(cluster.fleet.progress(NODE), "fault reboot running");

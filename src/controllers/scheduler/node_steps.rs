@@ -1,6 +1,5 @@
-use navarch_fleet::{
-    Feature, FleetState, LogTime, Mode, Node, Observed, Permission, SchedulingState,
-};
+use navarch_analysis::Permission;
+use navarch_fleet::{Feature, FleetState, LogTime, Mode, Node, Observed, SchedulingState};
 use navarch_proto::fleet::{SchedulerNodeRecord, UncordonNode, proposal::Kind};
 use navarch_scheduler::{DriverUpgrade, SchedulerNode};
 use navarch_util::one_line;

@@ -7,6 +7,7 @@ use std::{
 };
 
 use futures::{StreamExt as _, stream};
+use navarch_analysis::awaits_plan;
 use navarch_fleet::{
     Feature, FleetState, LogTime, Node, Occupancy, RepairScope, SchedulerStatus, SchedulingState,
 };
@@ -268,8 +269,8 @@ impl Pass {
             notices.extend(job_notices::of_dead_machine(fleet, node, seen));
             // The record of a narrower scope stays until the node's clock has started anew.
             let recorded = node.scheduler.as_ref().map(|status| status.spares_jobs_outside);
-            let recorded =
-                recorded.filter(|_| fleet.has_outgrown_scope(node) && fleet.awaits_plan(node, now));
+            let recorded = recorded
+                .filter(|_| fleet.has_outgrown_scope(node) && awaits_plan(fleet, node, now));
             plan.record.set_spares_jobs_outside(recorded.unwrap_or(orders.spares_jobs_outside));
             let protects = node_marks::protects(fleet, node, seen);
             tasks.push(Task { seen, protects, plan, orders, evicted });

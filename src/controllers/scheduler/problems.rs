@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use navarch_fleet::{FleetState, Node, PoolName, Problem, ProblemKind};
+use navarch_analysis::{Problem, ProblemKind, last_known_problem};
+use navarch_fleet::{FleetState, Node, PoolName};
 use navarch_proto::fleet::NotifierSpec;
 
 use super::schedulers::{SchedulerAnswer, Schedulers};
@@ -55,7 +56,7 @@ impl SchedulerProblems {
         let mut problem = Problem::new(ProblemKind::Scheduler, id, "", "navarch config get");
         for pool in &users {
             match self.0.of_any(fleet, *pool, now_ms) {
-                SchedulerAnswer::NotYet => return fleet.last_known_problem(&problem.key),
+                SchedulerAnswer::NotYet => return last_known_problem(fleet, &problem.key),
                 SchedulerAnswer::Silent(why) => {
                     problem.text = format!(
                         "Navarch cannot use the scheduler, so drains wait, and jobs can start on \

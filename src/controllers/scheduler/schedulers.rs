@@ -1,8 +1,8 @@
 use std::sync::Arc;
 
+use navarch_analysis::{Clearance, clear_call};
 use navarch_fleet::{
-    Clearance, FleetState, Instance, LogTime, Node, Observed, Occupancy, Permit, PoolName,
-    RepairScope, Step,
+    FleetState, Instance, LogTime, Node, Observed, Occupancy, Permit, PoolName, RepairScope, Step,
 };
 use navarch_host::Mutex;
 use navarch_notify::is_scheduler;
@@ -97,7 +97,7 @@ impl Schedulers {
         let (fleet, now) = (leader.view().fleet, LogTime::from_ms(leader.now_ms()));
         let permit = fleet.gate(now).check_call(instance, step).map_err(|denial| denial.reason);
         let clearance =
-            || fleet.clear_call(instance, step, |node| self.observe(&fleet, node, now), now);
+            || clear_call(&fleet, instance, step, |node| self.observe(&fleet, node, now), now);
         permit.and_then(|permit| Ok((permit, clearance()?)))
     }
 

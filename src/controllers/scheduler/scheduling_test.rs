@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use navarch_analysis::basic_node_info;
 use navarch_fleet::HIGHEST_LEVEL;
 use navarch_proto::api::{NodeMetadata, RegisterNodeRequest};
 use navarch_proto::fleet::{
@@ -94,7 +95,7 @@ impl Fixture {
     }
 
     pub(super) fn scheduler_status(&self, node_id: &str) -> (String, String) {
-        let info = self.fleet.node(node_id).to_info(None);
+        let info = basic_node_info(&self.fleet.node(node_id), None);
         (info.cordoned_in_scheduler, info.waits_for)
     }
 

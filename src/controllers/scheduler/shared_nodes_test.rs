@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
-use navarch_fleet::{
-    GPU_ORDER_LABEL, GPU_PROCESSES_LABEL, LogTime, ProblemKind, SINGLE_RESET_LABEL,
-};
+use navarch_analysis::{ProblemKind, basic_node_info};
+use navarch_fleet::{GPU_ORDER_LABEL, GPU_PROCESSES_LABEL, LogTime, SINGLE_RESET_LABEL};
 use navarch_proto::{
     api::{GpuProcesses, GpuUse, HealthEventType, HealthStatus},
     fleet::{
@@ -294,7 +293,7 @@ async fn job_without_a_gpu_does_not_delay_a_reset_and_gets_its_whole_time_before
     cluster.fleet.event(NODE, fault(64, "reset-gpu", "")).await;
     assert_eq!(cluster.evictions_within(HOUR + 120).await, ["evict training"]);
     assert_eq!(cluster.fleet.progress(NODE), "fault reset-gpu running");
-    assert!(!cluster.fleet.world.node(NODE).to_info(None).drained);
+    assert!(!basic_node_info(&cluster.fleet.world.node(NODE), None).drained);
     cluster.fleet.answer(NODE, "reset-gpu", "exit status 1").await;
     assert_eq!(cluster.evictions_within(HOUR - 30).await, NO_CALLS);
     assert_eq!(cluster.fleet.progress(NODE), "fault drain running");

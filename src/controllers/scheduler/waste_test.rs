@@ -1,4 +1,5 @@
-use navarch_fleet::{LogTime, ProblemKind};
+use navarch_analysis::{ProblemKind, list_problems};
+use navarch_fleet::LogTime;
 use navarch_proto::fleet::{
     DrainNode, RecordTermination, RetryPool, TerminateInstance, proposal::Kind,
 };
@@ -35,7 +36,7 @@ impl Fixture {
     }
 
     fn lists(&self, kind: ProblemKind) -> bool {
-        let problems = self.fleet.fleet().problems(LogTime::from_ms(self.fleet.now_ms()));
+        let problems = list_problems(&self.fleet.fleet(), LogTime::from_ms(self.fleet.now_ms()));
         problems.iter().any(|one| one.kind == kind)
     }
 }

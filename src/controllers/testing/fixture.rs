@@ -3,6 +3,7 @@
 
 use std::{collections::BTreeSet, sync::Arc};
 
+use navarch_analysis::operation_info;
 use navarch_fleet::{
     HIGHEST_LEVEL, InstanceState, LogTime, NodeCommand, Occupancy, Operation, REPAIR_LABEL,
     SchedulingState, Testimony,
@@ -356,7 +357,7 @@ impl Fixture {
     pub(crate) fn info(&self, node: &str) -> OperationInfo {
         let fleet = self.world.fleet();
         let mut gate = fleet.gate(LogTime::from_ms(self.world.now_ms()));
-        self.operation(node).map(|one| fleet.operation_info(&one, &mut gate)).unwrap_or_default()
+        self.operation(node).map(|one| operation_info(&fleet, &one, &mut gate)).unwrap_or_default()
     }
 
     /// Describes a node's operation, such as `fault drain running`, or returns `none`.

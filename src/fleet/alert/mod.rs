@@ -4,3 +4,4 @@ pub(crate) mod acknowledgments;
 pub(crate) mod apply;
 pub(crate) mod codec;
 pub(crate) mod model;
+pub(crate) mod problems;

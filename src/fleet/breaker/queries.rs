@@ -1,10 +1,8 @@
-//! Finds the circuit breakers that block an operation, and converts breakers to API messages.
+//! Finds the circuit breakers that block an operation.
 
 use std::{collections::BTreeSet, sync::Arc};
 
-use navarch_proto::api::BreakerInfo;
-
-use super::model::{Breaker, BreakerKey, BreakerOverride, BreakerScope, Zone};
+use super::model::{Breaker, BreakerKey, BreakerScope, Zone};
 use crate::{
     instance::model::Instance, node::model::Node, state::FleetState, time::LogTime,
     topology::location::Domain,
@@ -12,7 +10,7 @@ use crate::{
 
 impl Node {
     /// Returns the keys of the breakers that cover the node, widest first.
-    pub(crate) fn breaker_keys(&self) -> impl Iterator<Item = BreakerKey> {
+    pub fn breaker_keys(&self) -> impl Iterator<Item = BreakerKey> {
         let pool = self.pool.as_ref().map_or("", |pool| pool.as_str());
         let keys =
             [BreakerKey::fleet(), BreakerKey::pool(pool), BreakerKey::zone(&self.zone_key())];
@@ -29,16 +27,6 @@ impl FleetState {
     /// Returns the stored circuit breakers, which are those that were opened or overridden.
     pub fn breakers(&self) -> impl Iterator<Item = (&BreakerKey, &Arc<Breaker>)> {
         self.breakers.iter()
-    }
-
-    /// Returns open or overridden breakers, omitting switches below a switch whose breaker is open.
-    pub fn breakers_to_show(&self, now: LogTime) -> impl Iterator<Item = BreakerInfo> {
-        let shown = self
-            .breakers
-            .iter()
-            .filter(move |(_, one)| one.is_open(now) || one.force(now).is_some());
-        let shown = shown.filter(move |(key, _)| !self.is_part_of_open_domain(key, now));
-        shown.map(move |(key, _)| self.breaker_info(key, now))
     }
 
     /// Returns whether this is a switch's breaker and a higher-level switch has an open breaker.
@@ -118,7 +106,7 @@ impl FleetState {
     }
 
     /// Returns the number of registered nodes in a breaker's scope, or `None` for an unknown scope.
-    pub(crate) fn group_size(&self, key: &BreakerKey) -> Option<usize> {
+    pub fn group_size(&self, key: &BreakerKey) -> Option<usize> {
         match key.scope {
             BreakerScope::Fleet => key.name.is_empty().then(|| self.nodes.len()),
             BreakerScope::Pool if key.name.is_empty() => Some(self.nodes.without_pool()),
@@ -138,48 +126,4 @@ impl FleetState {
             }
         }
     }
-
-    /// Returns the number of nodes that a breaker covers and that are not terminated.
-    fn live_size(&self, key: &BreakerKey) -> usize {
-        let size = self.group_size(key).unwrap_or(0);
-        if key.scope == BreakerScope::Domain {
-            return size;
-        }
-        let gone = self.nodes.inactive().filter(|node| node.is_gone());
-        size - gone.filter(|node| node.breaker_keys().any(|own| own == *key)).count()
-    }
-
-    /// Returns the API form of a breaker.
-    pub fn breaker_info(&self, key: &BreakerKey, now: LogTime) -> BreakerInfo {
-        let none = Breaker::default();
-        let breaker = self.breakers.get(key).map_or(&none, |breaker| breaker);
-        let (opening, forced) = (breaker.opening.as_ref(), breaker.force(now));
-        let counts = opening.map(|opening| opening.counts).unwrap_or_default();
-        let calm_since = opening.and_then(|opening| opening.calm_since);
-        let window_ms = self.settings.breaker_window_ms;
-        BreakerInfo {
-            scope: key.scope.as_str().to_owned(),
-            name: key.name.to_string(),
-            open: breaker.is_open(now),
-            open_since: breaker.open_since(now).map(LogTime::to_timestamp),
-            reason: opening.map(|opening| opening.reason.to_string()).unwrap_or_default(),
-            lost: counts.lost,
-            silent: counts.silent,
-            unhealthy: counts.unhealthy,
-            size: counts.size,
-            calm_since: calm_since.map(LogTime::to_timestamp),
-            closes_at: calm_since.map(|at| at.plus_ms(window_ms).to_timestamp()),
-            r#override: forced.map_or("", override_name).to_owned(),
-            override_since: forced.map(|forced| forced.at.to_timestamp()),
-            override_until: forced.map(|forced| forced.until.to_timestamp()),
-            override_reason: forced.map(|forced| forced.reason.to_string()).unwrap_or_default(),
-            override_by: forced.map(|forced| forced.actor.to_string()).unwrap_or_default(),
-            nodes: u32::try_from(self.group_size(key).unwrap_or(0)).unwrap_or(u32::MAX),
-            live_nodes: Some(u32::try_from(self.live_size(key)).unwrap_or(u32::MAX)),
-        }
-    }
-}
-
-fn override_name(forced: &BreakerOverride) -> &'static str {
-    if forced.open { "open" } else { "closed" }
 }

@@ -16,7 +16,6 @@ use super::{
 };
 use crate::{
     access, breaker,
-    compat::feature::Feature,
     config::settings::effective,
     group::adoption::Adoption,
     health,
@@ -25,7 +24,9 @@ use crate::{
     instance,
     level::{HIGHEST_LEVEL, LOWEST_LEVEL},
     node::{self, command_codec},
-    operation, pool, provider, rollout,
+    operation, pool, provider,
+    replay::feature::Feature,
+    rollout,
     state::{FleetState, Session},
     time::LogTime,
 };

@@ -8,7 +8,7 @@ use navarch_proto::{
 };
 use prost::Message as _;
 
-use crate::{compat::feature::Feature, ids::PoolName, state::FleetState};
+use crate::{ids::PoolName, replay::feature::Feature, state::FleetState};
 
 /// Maximum number of revisions in the configuration history.
 const MAX_REVISIONS: usize = 50;

@@ -15,7 +15,7 @@ pub struct SpendingKey {
 }
 
 /// Returns a machine's cost between two times, in nanodollars (USD) per day.
-pub(crate) fn cost_by_day(
+pub fn cost_by_day(
     price_per_hour: f64,
     (from, until): (LogTime, LogTime),
 ) -> impl Iterator<Item = (u32, u64)> {

@@ -5,7 +5,7 @@ use std::{collections::BTreeMap, sync::Arc};
 
 use super::model::{SpendingKey, cost_by_day};
 use crate::{
-    compat::feature::Feature, instance::model::Instance, state::FleetState, time::LogTime,
+    instance::model::Instance, replay::feature::Feature, state::FleetState, time::LogTime,
 };
 
 /// Retention of daily costs, in days: 13 months.

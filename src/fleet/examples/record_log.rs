@@ -24,6 +24,7 @@ mod harness;
 
 use std::{collections::BTreeMap, env, fs, mem, path::PathBuf};
 
+use navarch_analysis::due_changes;
 use navarch_fleet::{
     ACTIVE_CHECKS_LABEL, Applied, EVIDENCE_LABEL, EventKind, HIGHEST_LEVEL, INSTANCE_LABEL,
     LogTime, PROGRAMS_LABEL,
@@ -153,7 +154,7 @@ impl Log {
     /// Returns the leader's plan for the nodes that the last entries have changed.
     fn plan(&mut self) -> Option<Kind> {
         let (state, changed) = (&self.fleet.state, mem::take(&mut self.changed));
-        state.due_changes(changed.iter().map(String::as_str), state.log_time()).pop()
+        due_changes(state, changed.iter().map(String::as_str), state.log_time()).pop()
     }
 
     /// Raises the level to 3, and appends the kinds that the generator lacks.

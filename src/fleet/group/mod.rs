@@ -2,5 +2,4 @@
 
 pub(crate) mod adoption;
 pub(crate) mod apply;
-mod forecast;
 mod queries;

@@ -139,3 +139,18 @@ pub(crate) fn from_given_up_gpu(
     let pool = (!record.pool.is_empty()).then(|| PoolName::shared(texts.share(&record.pool)));
     Ok((Arc::from(record.uuid.as_str()), Quarantine { gpu, pool: pool.transpose()? }))
 }
+
+impl GpuIncident {
+    /// Converts the incident to the message used by the API and by snapshots.
+    pub fn to_message(&self) -> navarch_proto::api::GpuIncident {
+        navarch_proto::api::GpuIncident {
+            kind: self.kind.into(),
+            at: Some(self.at.to_timestamp()),
+            last_at: Some(self.last_at.to_timestamp()),
+            count: self.count,
+            node_id: self.node_id.to_string(),
+            text: self.text.to_string(),
+            gpu: String::new(),
+        }
+    }
+}

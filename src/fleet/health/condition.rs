@@ -131,7 +131,7 @@ impl Condition {
     }
 
     /// Returns whether this is a definite or suspected fault that no operator has overridden.
-    pub(crate) fn may_be_fault(&self) -> bool {
+    pub fn may_be_fault(&self) -> bool {
         let is_pending = self.repair.is_some() || *self.rule == *GPU_DRIVER_CHECK;
         (self.class == ConditionClass::Fault || is_pending) && self.overridden_at.is_none()
     }
@@ -184,13 +184,14 @@ impl Condition {
     }
 
     /// Returns when a cloud interruption should be over: 30 minutes after its announced end.
-    pub(crate) fn over_at(&self) -> Option<LogTime> {
+    pub fn over_at(&self) -> Option<LogTime> {
         let at = self.interrupts_at()?;
         let end = self.window_end.filter(|_| self.is_reboot).unwrap_or(at);
         Some(at.max(end).plus_ms(NOTICE_GRACE_MS))
     }
 
-    pub(crate) fn is_expired(&self, now: LogTime) -> bool {
+    /// Returns whether the condition is an interruption notice whose time is over.
+    pub fn is_expired(&self, now: LogTime) -> bool {
         // A termination notice stays active while it is reported, because the cloud may act late.
         let is_reported = !self.is_reboot && now < self.last_seen.plus_ms(NOTICE_GRACE_MS);
         !is_reported && self.over_at().is_some_and(|at| at <= now)

@@ -12,4 +12,3 @@ pub(crate) mod node_history;
 pub(crate) mod quarantined_gpu;
 mod queries;
 pub(crate) mod rule_notice;
-mod wire;

@@ -84,7 +84,7 @@ impl Health {
     }
 
     /// Describes each active unhealthy verdict, in the order of [`Self::standing_rules`].
-    pub(crate) fn active_descriptions(&self) -> Vec<String> {
+    pub fn active_descriptions(&self) -> Vec<String> {
         let first = self.latched.then(|| self.description());
         first.into_iter().chain(self.also.iter().map(HealthFinding::description)).collect()
     }

@@ -23,29 +23,37 @@ const MERGED_PER_BOOKING: usize = 4;
 const MAX_SHARED: usize = 16_384;
 
 /// The units of a price in one US dollar.
-pub(super) const PRICE_UNITS: f64 = 10_000.0;
+pub const PRICE_UNITS: f64 = 10_000.0;
 
 /// Nodes, GPUs, GPUs that wait for jobs, GPUs without a price, and the hourly price.
 pub(super) type Amounts = [i64; 5];
 
 /// What node time is booked to.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Account {
-    pub(super) pool: Arc<str>,
-    pub(super) provider: Arc<str>,
-    pub(super) instance_type: Arc<str>,
+pub struct Account {
+    /// The nodes' pool, which may be empty.
+    pub pool: Arc<str>,
+    /// The nodes' provider, which may be empty.
+    pub provider: Arc<str>,
+    /// The nodes' instance type, which may be empty.
+    pub instance_type: Arc<str>,
     /// `None` for the account that counts all nodes, whatever their state.
-    pub(super) class: Option<IncidentClass>,
-    pub(super) fault: Arc<str>,
+    pub class: Option<IncidentClass>,
+    /// The fault, such as `xid-79`.
+    pub fault: Arc<str>,
 }
 
-/// A change of an account, or a sum of changes. See `LedgerEntry` for the fields.
+/// A change of an account, or a sum of changes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Entry {
-    pub(super) change: Amounts,
-    pub(super) delay: Amounts,
-    pub(super) faults: i64,
-    pub(super) outages: i64,
+pub struct Entry {
+    /// How the rates change.
+    pub change: Amounts,
+    /// Each change, multiplied by the milliseconds by which it came after the entry's time.
+    pub delay: Amounts,
+    /// The number of new faults.
+    pub faults: i64,
+    /// The number of new outages.
+    pub outages: i64,
 }
 
 impl Entry {
@@ -57,7 +65,8 @@ impl Entry {
         Self::rate([1, 0, 0, 0, 0], count)
     }
 
-    pub(super) fn plus(self, other: &Self) -> Self {
+    /// Returns the sum of two entries.
+    pub fn plus(self, other: &Self) -> Self {
         let sum = |left: Amounts, right: Amounts| -> Amounts {
             std::array::from_fn(|index| left[index].saturating_add(right[index]))
         };
@@ -73,15 +82,16 @@ impl Entry {
 /// Entries by their time in Unix milliseconds.
 type Entries = OrdMap<(u64, Arc<Account>), Arc<Entry>>;
 
+/// The changes of all accounts.
 #[derive(Clone, Default)]
-pub(super) struct Ledger {
+pub struct Ledger {
     pub(super) exact: Entries,
     /// Sums by the start of their day. The entries at time 0 are the rates left by expired days.
     pub(super) daily: Entries,
     /// The start of the totals.
-    pub(super) since_ms: u64,
+    pub since_ms: u64,
     /// Before this time, a period can only start or end at midnight.
-    pub(super) exact_since_ms: u64,
+    pub exact_since_ms: u64,
     accounts: OrdSet<Arc<Account>>,
 }
 
@@ -134,18 +144,19 @@ impl Ledger {
         add(&mut self.daily, (0, key.1), &Entry::rate(change, 1));
     }
 
-    pub(super) fn entries(&self) -> impl Iterator<Item = (u64, &Account, &Entry)> {
+    /// Returns the daily sums and the exact changes, each with its time in Unix milliseconds.
+    pub fn entries(&self) -> impl Iterator<Item = (u64, &Account, &Entry)> {
         let all = self.daily.iter().chain(self.exact.iter());
         all.map(|((at_ms, account), entry)| (*at_ms, &**account, &**entry))
     }
 
     /// Returns the last time up to `at_ms` at which a period can start or end.
-    pub(super) fn floor(&self, at_ms: u64) -> u64 {
+    pub fn floor(&self, at_ms: u64) -> u64 {
         if at_ms < self.exact_since_ms { midnight(at_ms) } else { at_ms }
     }
 
     /// Returns the first time from `at_ms` on at which a period can start or end.
-    pub(super) fn ceiling(&self, at_ms: u64) -> u64 {
+    pub fn ceiling(&self, at_ms: u64) -> u64 {
         at_ms.next_multiple_of(DAY_MS).min(self.exact_since_ms).max(at_ms)
     }
 }

@@ -1,4 +1,4 @@
-//! Incidents, which are the lasting records of outages, and the reliability report.
+//! Incidents, which are the lasting records of outages, and their totals.
 //!
 //! | module | contents |
 //! |---|---|
@@ -6,16 +6,12 @@
 //! | `apply/follow` | opens and closes incidents after each log entry |
 //! | `evidence` | what agents collect about a fault before its repair |
 //! | `ledger` | the totals, which outlive the records |
-//! | `report`, `statistics` | availability, fault rates and repair times |
 
 pub(crate) mod apply;
 pub(crate) mod codec;
 pub(crate) mod evidence;
-mod ledger;
+pub(crate) mod ledger;
 pub(crate) mod model;
 mod outage;
 mod queries;
-pub(crate) mod report;
-mod statistics;
 pub(crate) mod table;
-pub mod text;

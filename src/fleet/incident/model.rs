@@ -82,12 +82,12 @@ named_enum! {
 
 impl RepairOutcome {
     /// Returns the stored outcome, which is never `Lasted`: no log entry marks the end of the week.
-    pub(super) fn stored(repair: &IncidentRepair) -> Self {
+    pub fn stored(repair: &IncidentRepair) -> Self {
         Self::named(&repair.outcome).unwrap_or(Self::Pending)
     }
 
     /// Returns the outcome at `now_ms` of a repair whose incident ended at `ended_ms`.
-    pub(super) fn at(self, ended_ms: Option<u64>, now_ms: u64) -> Self {
+    pub fn at(self, ended_ms: Option<u64>, now_ms: u64) -> Self {
         let is_over = ended_ms.is_some_and(|ms| ms.saturating_add(REPAIR_HOLDS_MS) <= now_ms);
         if self == Self::Pending && is_over { Self::Lasted } else { self }
     }

@@ -9,7 +9,7 @@ use navarch_proto::{
 
 use super::{
     model::{HOUR_MS, IncidentClass, IncidentId, RepairOutcome, ms},
-    table::Stored,
+    table::{IncidentTable, Stored},
 };
 use crate::{
     health::gpu_record::GpuIncident, node::model::Node, operation::model::Step, state::FleetState,
@@ -17,6 +17,11 @@ use crate::{
 };
 
 impl FleetState {
+    /// Returns the incidents and their totals.
+    pub fn incidents(&self) -> &IncidentTable {
+        &self.incidents
+    }
+
     /// Returns an incident with its jobs, and its durations and cost up to `now`.
     pub fn incident(&self, id: IncidentId, now: LogTime) -> Option<Incident> {
         let stored = self.incidents.get(id)?;
@@ -90,7 +95,7 @@ impl FleetState {
     }
 
     /// Counts the operations in which Navarch has repaired a node on its own initiative.
-    pub(crate) fn repairs_since(&self, node_id: &str, since: LogTime) -> u32 {
+    pub fn repairs_since(&self, node_id: &str, since: LogTime) -> u32 {
         let incidents = self.incidents.of_node(node_id).into_iter();
         let recent = incidents.filter(|one| one.repairs.iter().any(|one| one.1 >= since.as_ms()));
         let mut operations = BTreeSet::new();

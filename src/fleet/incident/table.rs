@@ -40,17 +40,20 @@ pub(super) struct Record {
 }
 
 /// An encoded record, with the fields that filters and the report read.
-pub(super) struct Stored {
+pub struct Stored {
     pub(super) id: IncidentId,
     pub(super) node_id: Arc<str>,
-    pub(super) account: Arc<Account>,
+    /// What the incident's time is booked to.
+    pub account: Arc<Account>,
     pub(super) started_ms: u64,
-    pub(super) classified_ms: u64,
-    pub(super) ended_ms: Option<u64>,
+    /// When the incident got its class.
+    pub classified_ms: u64,
+    /// When the incident ended, unless it is open.
+    pub ended_ms: Option<u64>,
     /// The mean time that a failure kept the node out of service in each of the record's outages.
-    pub(super) repair_ms: u64,
+    pub repair_ms: u64,
     /// The action, end and outcome of each repair.
-    pub(super) repairs: Box<[(Arc<str>, u64, RepairOutcome)]>,
+    pub repairs: Box<[(Arc<str>, u64, RepairOutcome)]>,
     pub(super) awaits_evidence: bool,
     encoded: Box<[u8]>,
 }
@@ -66,14 +69,15 @@ impl Stored {
         Record { id: self.id, incident: incident.unwrap_or_default(), phases, opened_ms }
     }
 
-    pub(super) fn is_failure(&self) -> bool {
+    /// Returns whether the incident lowers availability.
+    pub fn is_failure(&self) -> bool {
         self.account.class.is_some_and(IncidentClass::is_failure)
     }
 }
 
 /// The incidents and their totals. Empty below feature level 3.
 #[derive(Clone, Default)]
-pub(crate) struct IncidentTable {
+pub struct IncidentTable {
     records: OrdMap<IncidentId, Arc<Stored>>,
     /// The open incidents, by node ID.
     open: OrdMap<Arc<str>, IncidentId>,
@@ -86,14 +90,15 @@ pub(crate) struct IncidentTable {
     /// The end of the control plane's last outage.
     pub(super) observed_since_ms: u64,
     /// When the newest deleted record of a failure ended.
-    pub(super) dropped_until_ms: u64,
-    pub(super) ledger: Ledger,
+    pub dropped_until_ms: u64,
+    /// The totals, which outlive the records.
+    pub ledger: Ledger,
     /// The nodes that are past their heartbeat timeout, by ID.
     pub(super) silences: OrdMap<String, SilentNode>,
     /// The counts for metrics, by pool, class and fault.
     pub(super) counters: OrdMap<[String; 3], Arc<IncidentCounter>>,
     /// The pools whose records and totals are visible.
-    pub(super) scope: Scope,
+    pub scope: Scope,
     pub(super) texts: SharedTexts,
 }
 
@@ -117,7 +122,8 @@ impl IncidentTable {
         records.filter(|one| self.scope.has(&one.account.pool))
     }
 
-    pub(super) fn all(&self) -> impl DoubleEndedIterator<Item = &Stored> {
+    /// Returns the records, sorted by ID.
+    pub fn all(&self) -> impl DoubleEndedIterator<Item = &Stored> {
         self.before(IncidentId(u64::MAX))
     }
 

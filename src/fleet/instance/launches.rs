@@ -11,9 +11,9 @@ use super::{
     state::InstanceState,
 };
 use crate::{
-    compat::feature::Feature,
     limits::LEAST_REPURCHASES,
     pool::model::Pool,
+    replay::feature::Feature,
     state::FleetState,
     time::{HOUR_MS, LogTime},
     wording::wording,
@@ -92,8 +92,7 @@ impl FleetState {
     /// Returns how many instances a pool may launch now: those needed for an increase of its
     /// desired size, plus what is left of its hourly limit on replacing lost machines.
     pub fn orders_left(&self, spec: &PoolSpec, now: LogTime) -> u32 {
-        let Some(pool) = self.pool(&spec.name).filter(|_| self.supports(Feature::RelaunchLimit))
-        else {
+        let Some(pool) = self.pool(&spec.name) else {
             return u32::MAX;
         };
         let growth = self.wanted_size(pool).saturating_sub(pool.grown_to);
@@ -103,8 +102,7 @@ impl FleetState {
     /// Returns how many more instances a pool may launch to replace lost ones within its hourly
     /// limit.
     pub fn repurchases_left(&self, spec: &PoolSpec, now: LogTime) -> u32 {
-        let Some(pool) = self.pool(&spec.name).filter(|_| self.supports(Feature::RelaunchLimit))
-        else {
+        let Some(pool) = self.pool(&spec.name) else {
             return u32::MAX;
         };
         let used = u32::try_from(pool.repurchases(now)).unwrap_or(u32::MAX);

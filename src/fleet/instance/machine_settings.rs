@@ -8,7 +8,7 @@ use navarch_proto::fleet::{
 };
 
 use super::model::Instance;
-use crate::{compat::feature::Feature, state::FleetState};
+use crate::{replay::feature::Feature, state::FleetState};
 
 /// The options that a provider, a pool and a pool's entry for a provider can all set.
 pub const LAUNCH_OPTIONS: [&str; 9] = [

@@ -9,4 +9,3 @@ pub(crate) mod model;
 mod queries;
 pub(crate) mod state;
 pub(crate) mod table;
-mod wire;

@@ -1,6 +1,6 @@
 use std::fmt;
 
-use navarch_proto::fleet::FailureKind;
+use navarch_proto::{api, fleet::FailureKind};
 
 use crate::wording::wording;
 
@@ -211,6 +211,19 @@ fn from_running(step: InstanceStep) -> Result<InstanceState, InvalidStep> {
         },
         InstanceStep::Terminate => Ok(InstanceState::Terminating),
         InstanceStep::ConfirmGone => Err(InvalidStep::Other("it was never asked to terminate")),
+    }
+}
+
+impl From<InstanceState> for api::InstanceState {
+    fn from(state: InstanceState) -> Self {
+        match state {
+            InstanceState::Provisioning => Self::Provisioning,
+            InstanceState::PendingRegistration => Self::PendingRegistration,
+            InstanceState::Running => Self::Running,
+            InstanceState::Terminating => Self::Terminating,
+            InstanceState::Terminated => Self::Terminated,
+            InstanceState::Failed => Self::Failed,
+        }
     }
 }
 

@@ -1,6 +1,6 @@
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
-use navarch_proto::api::NodeCommandType;
+use navarch_proto::api::{self, NodeCommandType};
 
 use crate::{
     ids::{CommandId, NodeId},
@@ -120,6 +120,30 @@ pub(crate) fn type_word(command_type: NodeCommandType) -> &'static str {
         NodeCommandType::RunDiagnostic => "run-diagnostic",
         NodeCommandType::Terminate => "terminate",
         NodeCommandType::Uncordon => "uncordon",
+    }
+}
+
+impl From<CommandState> for api::CommandState {
+    fn from(state: CommandState) -> Self {
+        match state {
+            CommandState::Queued => Self::Queued,
+            CommandState::Delivered => Self::Delivered,
+            CommandState::Succeeded => Self::Succeeded,
+            CommandState::Failed => Self::Failed,
+            CommandState::Expired => Self::Expired,
+        }
+    }
+}
+
+impl NodeCommand {
+    /// Converts the command to the message that the agent receives.
+    pub fn to_message(&self) -> api::NodeCommand {
+        api::NodeCommand {
+            command_id: self.id.to_string(),
+            r#type: self.command_type.into(),
+            parameters: self.parameters.clone(),
+            issued_at: Some(self.issued_at.to_timestamp()),
+        }
     }
 }
 

@@ -11,11 +11,11 @@ use super::{
 };
 use crate::{
     breaker::model::Zone,
-    compat::feature::Feature,
     health::model::Health,
     ids::{InstanceId, NodeId, NodeNumber, PoolName, Revision},
     limits::MAX_REASON_BYTES,
     operation::lifecycle::Lifecycle,
+    replay::feature::Feature,
     scheduler::model::SchedulerStatus,
     text::stored,
     time::LogTime,
@@ -59,7 +59,7 @@ pub struct Node {
     /// The external pools whose selector or partition matches the node, sorted by name.
     pub(crate) selected_by: Arc<[PoolName]>,
     /// Whether several pools claim the node, or it cannot move to its new pool yet.
-    pub(crate) is_disputed: bool,
+    pub is_disputed: bool,
     /// The node's instance, or `None` for a standalone node whose machine Navarch does not manage.
     pub instance_id: Option<InstanceId>,
     /// Incremented each time the node registers.
@@ -206,7 +206,7 @@ impl Node {
     }
 
     /// Decodes the node's metadata, which is faster than decoding its whole inventory.
-    pub(crate) fn metadata(&self) -> navarch_proto::api::NodeMetadata {
+    pub fn metadata(&self) -> navarch_proto::api::NodeMetadata {
         inventory::metadata(&self.inventory).unwrap_or_default()
     }
 

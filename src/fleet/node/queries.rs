@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::{command::NodeCommand, liveness::LastSeen, model::Node};
 use crate::{
-    ids::{NodeId, NodeNumber},
+    ids::{NodeId, NodeNumber, PoolName},
     instance::model::Instance,
     state::FleetState,
 };
@@ -94,5 +94,18 @@ impl FleetState {
         node: &str,
     ) -> impl Iterator<Item = &'a Arc<NodeCommand>> + use<'a> {
         self.commands.open(node)
+    }
+}
+
+impl FleetState {
+    /// Returns the nodes that are not active, and those on which their scheduler starts no jobs.
+    pub fn inactive_or_withheld_nodes(&self) -> impl Iterator<Item = &Arc<Node>> {
+        self.nodes.inactive_or_withheld()
+    }
+
+    /// Returns the nodes whose agents cannot read a source of health data, by pool and source.
+    pub fn blind_nodes(&self) -> impl Iterator<Item = (Option<&PoolName>, &str, Vec<NodeId>)> {
+        let index = self.nodes.blind();
+        index.keys().map(|key| (key.0.as_ref(), &*key.1, index.get(key).cloned().collect()))
     }
 }

@@ -73,7 +73,7 @@ impl NodeState {
 
 impl Node {
     /// Returns the node's state. Its record does not show whether it `is_silent`.
-    pub(crate) fn state(&self, is_silent: bool) -> NodeState {
+    pub fn state(&self, is_silent: bool) -> NodeState {
         match self.administrative {
             SchedulingState::Terminated => NodeState::Terminated,
             _ if self.health.latched => NodeState::Unhealthy,

@@ -10,9 +10,9 @@ use super::{
 };
 use crate::{
     breaker::model::Zone,
-    compat::feature::Feature,
     ids::{NodeId, NodeNumber, PoolName},
     index::Index,
+    replay::feature::Feature,
 };
 
 type Changes = BTreeMap<NodeId, Option<Arc<Node>>>;

@@ -2,26 +2,18 @@
 
 use std::sync::Arc;
 
-use navarch_proto::{
-    api::Suspect,
-    fleet::{DailyCounts, LastCheck, TrackRecord, WrongRun},
-};
+use navarch_proto::fleet::{DailyCounts, LastCheck, TrackRecord, WrongRun};
 
 use super::model::Node;
 use crate::{
-    compat::{self, feature::Feature},
     operation::model::Cause,
-    state::FleetState,
+    replay::{self, feature::Feature},
     time::LogTime,
 };
 
 /// How many days of repairs, checks and jobs are counted per node, as in "Revisiting Reliability in
 /// Large-Scale Machine Learning Research Clusters" (arXiv 2410.21680).
-const DAYS: u32 = 28;
-/// A node is reported as failing repeatedly after this many repairs or failed jobs.
-const MIN_FAILURES: u32 = 3;
-/// A node's failed jobs count only if its failure rate is this many times that of its pool peers.
-const TIMES_THE_RATE: u128 = 5;
+pub const TRACKED_DAYS: u32 = 28;
 
 impl Node {
     /// Returns the node's last verdict from the active check with this name.
@@ -32,7 +24,9 @@ impl Node {
     /// Returns the node's unexplained check runs with wrong values of the last 28 days.
     pub fn wrong_runs(&self, now: LogTime) -> impl Iterator<Item = &WrongRun> {
         let runs = self.track_record.iter().flat_map(|record| &record.wrong_runs);
-        runs.filter(move |run| LogTime::from_ms(run.at_ms).day().saturating_add(DAYS) > now.day())
+        runs.filter(move |run| {
+            LogTime::from_ms(run.at_ms).day().saturating_add(TRACKED_DAYS) > now.day()
+        })
     }
 
     /// Returns when the node's last repair ended.
@@ -50,11 +44,11 @@ impl Node {
         Arc::make_mut(self.track_record.get_or_insert_default())
     }
 
-    /// Updates the node's counts for the current day, and drops the days older than `DAYS`.
+    /// Updates the node's counts for the current day, and drops the days older than `TRACKED_DAYS`.
     pub(crate) fn count_today(&mut self, now: LogTime, change: impl FnOnce(&mut DailyCounts)) {
         let (day, days) = (now.day(), &mut self.track_record_mut().days);
         let mut today = days.pop_if(|last| last.day == day).unwrap_or_default();
-        days.retain(|one| one.day.saturating_add(DAYS) > day);
+        days.retain(|one| one.day.saturating_add(TRACKED_DAYS) > day);
         days.iter_mut().for_each(|one| one.users.clear());
         change(&mut today);
         days.push(DailyCounts { day, ..today });
@@ -65,14 +59,20 @@ impl Node {
         if !self.is_gone() {
             self.track_record_mut().repaired_ms = now.as_ms();
             if !Feature::Incidents.is_in(level) {
-                compat::histories::count_repair(self, cause, now);
+                replay::histories::count_repair(self, cause, now);
             }
         }
     }
 
-    fn totals(&self, now: LogTime) -> DailyCounts {
+    /// Returns whether a repair, a check or a job of the node has been counted.
+    pub fn has_track_record(&self) -> bool {
+        self.track_record.is_some()
+    }
+
+    /// Returns the sums of the node's counts over the last [`TRACKED_DAYS`].
+    pub fn totals(&self, now: LogTime) -> DailyCounts {
         let days = self.track_record.iter().flat_map(|record| &record.days);
-        let days = days.filter(|one| one.day.saturating_add(DAYS) > now.day());
+        let days = days.filter(|one| one.day.saturating_add(TRACKED_DAYS) > now.day());
         days.fold(DailyCounts::default(), |sum, one| DailyCounts {
             repairs: sum.repairs.saturating_add(one.repairs),
             failed_checks: sum.failed_checks.saturating_add(one.failed_checks),
@@ -81,47 +81,5 @@ impl Node {
                 .saturating_add(one.failed_job_thousandths),
             ..sum
         })
-    }
-}
-
-impl FleetState {
-    /// Returns the nodes of one pool that fail repeatedly.
-    pub fn suspects<'a>(
-        &self,
-        pool: impl IntoIterator<Item = &'a Arc<Node>>,
-        now: LogTime,
-    ) -> Vec<Suspect> {
-        let nodes = pool.into_iter().filter(|node| node.track_record.is_some());
-        let nodes: Vec<_> = nodes.map(|node| (node, node.totals(now))).collect();
-        let all_jobs: u128 = nodes.iter().map(|(_, one)| u128::from(one.jobs)).sum();
-        let all_failed: u128 =
-            nodes.iter().map(|(_, one)| u128::from(one.failed_job_thousandths)).sum();
-        let first_day = LogTime::of_day(now.day().saturating_sub(DAYS - 1));
-        let suspect = |(node, counts): (&Arc<Node>, DailyCounts)| {
-            let DailyCounts { repairs, failed_checks, jobs, failed_job_thousandths, .. } = counts;
-            let repairs = repairs.saturating_add(self.repairs_since(node.id.as_str(), first_day));
-            let (own_jobs, own_failed) = (u128::from(jobs), u128::from(failed_job_thousandths));
-            let stands_out = failed_job_thousandths >= MIN_FAILURES * 1_000
-                && all_jobs > own_jobs
-                && own_failed * (all_jobs - own_jobs)
-                    >= TIMES_THE_RATE * (all_failed - own_failed) * own_jobs;
-            let failed_jobs = f64::from(failed_job_thousandths) / 1_000.0;
-            let reason = match (repairs >= MIN_FAILURES, stands_out) {
-                _ if self.is_leaving(node) => return None,
-                (true, _) => format!("{repairs} repairs in {DAYS} days"),
-                (false, true) => format!(
-                    "{failed_jobs:.1} of {jobs} jobs failed in {DAYS} days, at least \
-                     {TIMES_THE_RATE} times the rate of the pool's other nodes"
-                ),
-                (false, false) => match node.wrong_runs(now).count() {
-                    0 => return None,
-                    runs => format!("wrong values in {runs} of its check runs in {DAYS} days"),
-                },
-            };
-            let pool = node.pool.as_ref().map(ToString::to_string).unwrap_or_default();
-            let node_id = node.id.to_string();
-            Some(Suspect { node_id, pool, reason, repairs, failed_checks, jobs, failed_jobs })
-        };
-        nodes.into_iter().filter_map(suspect).collect()
     }
 }

@@ -3,11 +3,8 @@
 
 use navarch_proto::fleet::{ExternalPool, HandOver};
 
-use super::{
-    model::{Cause, Operation, OperationState, Step, StepResult},
-    transition::Transition,
-};
-use crate::{node::model::Node, state::FleetState, time::LogTime};
+use super::model::{Operation, OperationState, Step};
+use crate::{node::model::Node, state::FleetState};
 
 named_enum! {
     /// How the owner of an external pool is asked to replace a machine.
@@ -86,7 +83,7 @@ impl Operation {
 
     /// Returns whether the owner may act on the machine at any time. If the owner has failed or
     /// has returned a faulty machine, an operator decides.
-    pub(crate) fn is_bound_to_owner(&self) -> bool {
+    pub fn is_bound_to_owner(&self) -> bool {
         self.replace_method().is_some_and(|one| one != ReplaceMethod::Manual)
             && self.state != OperationState::Blocked
             && !self.has_done(Step::AwaitOwner)
@@ -101,41 +98,5 @@ impl FleetState {
             Step::Terminate if self.external_pool_of(node).is_some() => Step::HandOver,
             _ => goal,
         }
-    }
-
-    /// Returns the next transition of an operation whose hand-over has started.
-    pub(super) fn progress_with_owner(
-        &self,
-        node: &Node,
-        operation: &Operation,
-        now: LogTime,
-    ) -> Option<Transition> {
-        let step = match (operation.step(), operation.done.last()) {
-            (Some(step), _) => step,
-            (None, Some(last)) if last.result != StepResult::Succeeded => {
-                let message = format!("{} {}: {}", last.step, last.result, last.message);
-                return Some(Transition::Finish(OperationState::Failed, message));
-            }
-            (None, _) => {
-                let message = format!("the node works; original reason: {}", operation.reason);
-                return Some(Transition::Finish(OperationState::Succeeded, message));
-            }
-        };
-        if step != Step::AwaitOwner {
-            return self.step_result(node, operation, step, now);
-        }
-        let method = operation.replace_method()?;
-        // While a request is pending, the owner could still stop the jobs of a recovered node.
-        let is_pending = method != ReplaceMethod::Manual && !operation.has_done(Step::AwaitOwner);
-        let has_recovered = matches!(operation.cause, Cause::Fault | Cause::Unreachable)
-            && node.conditions().iter().all(|one| !one.may_be_fault())
-            && node.unusable().is_none();
-        let message = match node.has_booted_since_hand_over() {
-            _ if method.always_removes() || node.is_lost() => return None,
-            true => "the machine has booted again",
-            false if has_recovered && !is_pending => "the node has recovered",
-            false => return None,
-        };
-        Some(Transition::Conclude(StepResult::Succeeded, message.to_owned()))
     }
 }

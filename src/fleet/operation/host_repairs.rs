@@ -8,9 +8,9 @@ use navarch_proto::{api::GpuIncidentKind, fleet::PoolProvider};
 
 use super::{repair_action::RepairAction, repairs::repaired_gpu};
 use crate::{
-    compat::feature::Feature,
     limits::REPAIR_HOLDS_MS,
     node::{command::NodeCommand, model::Node},
+    replay::feature::Feature,
     state::FleetState,
     time::LogTime,
 };

@@ -10,9 +10,9 @@ use super::{
     model::Operation,
 };
 use crate::{
-    compat::feature::Feature,
     health::condition::{Condition, ConditionClass},
     node::model::Node,
+    replay::feature::Feature,
     time::LogTime,
 };
 
@@ -21,31 +21,31 @@ pub const LIFECYCLE_LEVEL: u32 = Feature::Operations.level();
 
 /// A node's reported problems, its cordons, and the operation (such as a repair) running on it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct Lifecycle {
+pub struct Lifecycle {
     /// The node's conditions, oldest first.
-    pub(crate) conditions: Vec<Condition>,
+    pub conditions: Vec<Condition>,
     pub(crate) hold: Option<OperatorHold>,
     pub(crate) operation: Option<Operation>,
     /// The time at which the scheduler's administrator cordoned the node, if it still is cordoned.
-    pub(crate) scheduler_hold_since: Option<LogTime>,
+    pub scheduler_hold_since: Option<LogTime>,
     /// When the node's last maintenance ended.
-    pub(crate) released_at: Option<LogTime>,
+    pub released_at: Option<LogTime>,
     /// When the GPU Operator's last driver upgrade ended.
     pub(crate) driver_upgraded_at: Option<LogTime>,
     /// When the provider was last asked to restart the machine.
-    pub(crate) restarted_at: Option<LogTime>,
+    pub restarted_at: Option<LogTime>,
     /// When the last host repair ended.
-    pub(crate) host_reported_at: Option<LogTime>,
+    pub host_reported_at: Option<LogTime>,
     /// When the node's drain was last requested. Earlier answers of its witnesses do not count.
     pub(crate) drain_requested_at: Option<LogTime>,
     /// When the jobs that a fault has stopped may be evicted.
     pub(crate) dead_work: DrainRequest,
     /// When the node last registered with a new boot ID.
-    pub(crate) rebooted_at: Option<LogTime>,
+    pub rebooted_at: Option<LogTime>,
     /// Whether the machine is being terminated because it was free, and not at a deadline.
     pub(crate) terminates_if_free: bool,
     /// The time that the node's jobs have left for each reason. Needs feature level 4.
-    pub(crate) clocks: Clocks,
+    pub clocks: Clocks,
     /// The jobs that the running step ends if it takes effect. Needs feature level 4.
     pub(crate) jobs_at_stake: Vec<JobRecord>,
 }
@@ -69,7 +69,8 @@ static EMPTY: Lifecycle = Lifecycle {
 };
 
 impl Node {
-    pub(crate) fn lifecycle(&self) -> &Lifecycle {
+    /// Returns the node's conditions, its operator's hold and its operation.
+    pub fn lifecycle(&self) -> &Lifecycle {
         self.lifecycle.as_deref().unwrap_or(&EMPTY)
     }
 

@@ -7,8 +7,8 @@ use super::{
     model::{Cause, Operation, Step},
 };
 use crate::{
-    compat::{self, feature::Feature},
     node::{liveness::Liveness, model::Node},
+    replay::{self, feature::Feature},
     rollout::model::Rollout,
     state::FleetState,
     time::LogTime,
@@ -42,7 +42,7 @@ impl FleetState {
     #[doc(hidden)]
     pub fn is_held_by_rollout(&self, node: &Node, rollout: &Rollout) -> bool {
         if !self.supports(Feature::TypedReasons) {
-            return compat::messages::is_held_by_rollout(node, rollout);
+            return replay::messages::is_held_by_rollout(node, rollout);
         }
         node.operator_hold().is_some_and(|hold| hold.owner == HoldOwner::Rollout(rollout.id))
     }
@@ -51,7 +51,7 @@ impl FleetState {
     pub(crate) fn is_held_by_operation(&self, node: &Node, operation: &Operation) -> bool {
         node.operator_hold().is_some_and(|hold| match self.supports(Feature::TypedReasons) {
             true => hold.owner == HoldOwner::Operation(operation.id),
-            false => compat::messages::is_hold_of(hold, operation),
+            false => replay::messages::is_hold_of(hold, operation),
         })
     }
 

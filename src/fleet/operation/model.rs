@@ -249,7 +249,7 @@ impl Operation {
     }
 
     /// Returns whether the operation is draining the node or has an unfinished node command.
-    pub(crate) fn is_disrupting(&self) -> bool {
+    pub fn is_disrupting(&self) -> bool {
         self.drain.is_some() || self.command.is_some()
     }
 
@@ -267,7 +267,7 @@ impl Operation {
 
     /// Returns whether a rollout may be the cause of the node's faults and missed heartbeats. That
     /// includes a failed attempt to run its program, which may have been interrupted halfway.
-    pub(crate) fn explains_outage(&self) -> bool {
+    pub fn explains_outage(&self) -> bool {
         self.cause == Cause::Planned
             && (self.has_acted() || (self.step() == Some(Step::Run) && self.attempts > 0))
     }

@@ -1,8 +1,8 @@
-//! Decides which operation, such as a repair or a replacement, a node's problems require.
+//! The goal of an operation, the repairs that a node is allowed, and the steps that they take.
 
 use std::sync::Arc;
 
-use navarch_proto::fleet::{PoolSpec, not_ready::Verdict};
+use navarch_proto::fleet::PoolSpec;
 use navarch_util::truncated;
 
 use super::{
@@ -10,18 +10,17 @@ use super::{
     repair_action::RepairAction,
 };
 use crate::{
-    compat::feature::Feature,
     health::{
         condition::{Condition, ConditionSource},
         model::GPU_DRIVER_CHECK,
     },
     instance::state::InstanceState,
     limits::MAX_REASON_BYTES,
-    node::{liveness::Liveness, model::Node},
+    node::model::Node,
     rollout::id::RolloutId,
     state::FleetState,
     text::stored,
-    time::{DAY_MS, LogTime},
+    time::LogTime,
 };
 
 /// A fault is confirmed after this time even without further reports, and a GPU driver gets this
@@ -32,16 +31,22 @@ const DEFAULT_UNHEALTHY_AFTER: u32 = 2;
 
 /// The cause and goal of an operation that a node needs, before the operation is created.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Need {
-    pub(crate) cause: Cause,
-    pub(crate) goal: Step,
-    pub(crate) reason: String,
-    pub(crate) conditions: Vec<String>,
-    pub(crate) rollout: Option<RolloutId>,
+pub struct Need {
+    /// Why the operation is needed.
+    pub cause: Cause,
+    /// The main step, such as a reboot.
+    pub goal: Step,
+    /// The reason that users see.
+    pub reason: String,
+    /// The descriptions of the conditions that call for the operation.
+    pub conditions: Vec<String>,
+    /// The rollout whose turn the operation is.
+    pub rollout: Option<RolloutId>,
 }
 
 impl Need {
-    pub(crate) fn new(cause: Cause, goal: Step, reason: String) -> Self {
+    /// Returns a need that names no conditions and no rollout.
+    pub fn new(cause: Cause, goal: Step, reason: String) -> Self {
         Self { cause, goal, reason, conditions: Vec::new(), rollout: None }
     }
 
@@ -81,104 +86,12 @@ impl Need {
     }
 }
 
+/// Returns the reason that a node has while it awaits the preflight check `name`.
+pub fn preflight_reason(name: &str) -> String {
+    crate::wording::awaiting_preflight(name)
+}
+
 impl FleetState {
-    /// Returns the most urgent operation that the node's conditions call for.
-    pub(crate) fn need(&self, node: &Node, now: LogTime) -> Option<Need> {
-        let mut causes = [
-            Cause::Interruption,
-            Cause::Unreachable,
-            Cause::NotJoined,
-            Cause::Fault,
-            Cause::Preflight,
-        ];
-        causes.sort_by_key(|cause| self.rank(node, *cause, now));
-        causes.into_iter().find_map(|cause| self.need_of(node, cause, now))
-    }
-
-    /// Returns a key that sorts the most urgent cause first.
-    pub fn rank(&self, node: &Node, cause: Cause, now: LogTime) -> (bool, Cause) {
-        let is_far =
-            cause == Cause::Interruption && !node.is_interruption_near(&self.settings, now);
-        (is_far || cause >= Cause::Planned, cause)
-    }
-
-    /// Returns the operation that the node's conditions require for `cause`, if any.
-    pub(crate) fn need_of(&self, node: &Node, cause: Cause, now: LogTime) -> Option<Need> {
-        match cause {
-            Cause::Interruption => self.interruption_need(node, now),
-            _ if node.is_being_removed() => None,
-            Cause::Unreachable => self.unreachable_need(node, now),
-            Cause::Fault => self.fault_need(node, now),
-            Cause::NotJoined => {
-                let not_ready =
-                    self.not_ready(node).filter(|_| self.managed_spec(node).is_some())?;
-                (not_ready.verdict() == Verdict::FailedLaunch)
-                    .then(|| Need::new(cause, Step::Terminate, not_ready.reason.clone()))
-            }
-            Cause::Preflight => {
-                let is_due = node.awaits_preflight && self.is_member(node);
-                let name = &self.health_spec(node).filter(|_| is_due)?.preflight;
-                let reason = crate::wording::wording!(self.level, awaiting_preflight(name));
-                Some(Need::new(cause, Step::Preflight, reason))
-            }
-            Cause::Operator | Cause::ScaleDown | Cause::Orphan | Cause::Planned | Cause::Check => {
-                None
-            }
-        }
-    }
-
-    fn interruption_need(&self, node: &Node, now: LogTime) -> Option<Need> {
-        let notice = node.interruption(&self.settings, now)?;
-        let is_replaced = !notice.is_reboot && self.offers(node, Step::Terminate);
-        let goal = if is_replaced { Step::Terminate } else { Step::AwaitCloud };
-        let need = Need::new(Cause::Interruption, goal, notice.message.to_string());
-        Some(Need { conditions: vec![notice.description()], ..need })
-    }
-
-    fn unreachable_need(&self, node: &Node, now: LogTime) -> Option<Need> {
-        let Liveness::Lost(loss) = &node.liveness else { return None };
-        let lifecycle = node.lifecycle();
-        let is_left = |step: &Step| match step {
-            Step::Restart => lifecycle.restarted_at.is_none_or(|at| at.plus_ms(DAY_MS) <= now),
-            Step::RepairHost => lifecycle.host_reported_at.is_none_or(|at| at < loss.at),
-            Step::HandOver => node.is_dead(now),
-            _ => true,
-        };
-        let steps = [Step::Restart, Step::RepairHost, Step::Terminate, Step::HandOver];
-        let goal = steps.into_iter().filter(is_left).find(|step| self.offers(node, *step))?;
-        let need = Need::new(Cause::Unreachable, goal, format!("node {} is lost", node.id));
-        Some(Need { conditions: vec![loss.reason.to_string()], ..need })
-    }
-
-    fn fault_need(&self, node: &Node, now: LogTime) -> Option<Need> {
-        let is_confirmed = |fault: &Condition| self.is_confirmed(node, fault, now);
-        // A health event starts a repair at once, because the faulty GPUs sit idle until then.
-        // Replacing the machine requires the fault to be confirmed first.
-        let is_known = |one: &&Condition| one.source == ConditionSource::Event || is_confirmed(one);
-        let mut faults: Vec<&Condition> = node.faults().filter(is_known).collect();
-        // Another fault may be the reason why the scheduler cannot use the node, so its repair
-        // comes first.
-        let is_repairable = |fault: &&Condition| {
-            let mut in_place = [RepairAction::ResetGpu, RepairAction::Reboot].into_iter();
-            in_place
-                .any(|one| one >= fault.least_repair() && self.offers(node, Step::of_repair(one)))
-        };
-        if self.supports(Feature::ReturnToService) && faults.iter().any(is_repairable) {
-            faults.retain(|one| one.source != ConditionSource::Scheduler);
-        }
-        let worst = faults.iter().rev().max_by_key(|fault| fault.least_repair())?;
-        let repairs = RepairAction::ALL.into_iter().filter(|one| *one >= worst.least_repair());
-        let mut goals = repairs.map(|repair| self.goal_for(node, Step::of_repair(repair)));
-        let goal = goals.find(|step| self.offers(node, *step))?;
-        let has_begun = node.operation().is_some_and(|one| one.cause == Cause::Fault);
-        if goal.replaces() && !has_begun && !faults.iter().any(|one| is_confirmed(one)) {
-            return None;
-        }
-        let reason = format!("node {} is unhealthy: {}", node.id, worst.message);
-        let conditions = faults.iter().map(|fault| fault.description()).collect();
-        Some(Need { conditions, ..Need::new(Cause::Fault, goal, reason) })
-    }
-
     /// Returns whether a fault has lasted long enough to act on.
     pub fn is_confirmed(&self, node: &Node, fault: &Condition, now: LogTime) -> bool {
         let reports = self.reports_to_confirm(node);
@@ -231,7 +144,7 @@ impl FleetState {
 
     /// Returns whether the node's settings include a repair. `server.standalone_repair` is the
     /// `health.repair` of nodes without a configured pool.
-    pub(super) fn enables_repair(&self, node: &Node, action: RepairAction) -> bool {
+    pub fn enables_repair(&self, node: &Node, action: RepairAction) -> bool {
         match self.health_spec(node) {
             Some(spec) => action.is_made_by(spec),
             None if node.instance_id.is_some() => false,
@@ -240,12 +153,21 @@ impl FleetState {
     }
 
     /// Returns the pool whose `health` block applies to the node.
-    fn health_spec(&self, node: &Node) -> Option<&PoolSpec> {
+    pub fn health_spec(&self, node: &Node) -> Option<&PoolSpec> {
         if node.instance_id.is_some() { self.managed_spec(node) } else { self.spec_of(node) }
     }
 
+    /// Returns the goal that `need` has on this node, and the steps of a new operation for it.
+    pub fn first_plan(&self, node: &Node, need: Need) -> (Need, Vec<Step>) {
+        let is_orphan = need.cause == Cause::Orphan;
+        let goal = if is_orphan { need.goal } else { self.goal_for(node, need.goal) };
+        let need = Need { goal, ..need };
+        let plan = self.steps(node, &need);
+        (need, plan)
+    }
+
     /// Plans the sequence of steps for the operation that `need` describes.
-    pub(crate) fn steps(&self, node: &Node, need: &Need) -> Vec<Step> {
+    pub fn steps(&self, node: &Node, need: &Need) -> Vec<Step> {
         let is_watched = self.is_watched(node);
         if need.goal == Step::HandOver {
             let awaits_idle = need.rollout.is_some() && !is_watched && node.has_current_agent();
@@ -282,13 +204,13 @@ impl FleetState {
     }
 
     /// Returns the configuration of the node's pool.
-    pub(crate) fn spec_of(&self, node: &Node) -> Option<&PoolSpec> {
+    pub fn spec_of(&self, node: &Node) -> Option<&PoolSpec> {
         self.pool_spec(node.pool.as_ref()?.as_str())
     }
 
     /// Returns the configuration of the pool in which the node's instance is running, unless that
     /// pool is being removed.
-    fn managed_spec(&self, node: &Node) -> Option<&PoolSpec> {
+    pub fn managed_spec(&self, node: &Node) -> Option<&PoolSpec> {
         let instance = self.instance_of(node).filter(|one| one.state == InstanceState::Running)?;
         self.pool_spec(instance.pool.as_str()).filter(|spec| !spec.retiring)
     }

@@ -7,7 +7,6 @@ use navarch_proto::api::HealthStatus;
 
 use super::model::{Cause, Operation};
 use crate::{
-    compat::{self, feature::Feature},
     health::{condition::Condition, model::Health},
     limits::MAX_FINDINGS,
     node::{
@@ -15,12 +14,13 @@ use crate::{
         scheduling_state::{Drain, SchedulingState},
     },
     pool::mode::Mode,
+    replay::{self, feature::Feature},
     state::FleetState,
     time::LogTime,
 };
 
 /// How long work may continue on a broken machine, unless its pool sets a limit: one hour.
-pub(crate) const DRAIN_LIMIT_MS: u64 = 3_600_000;
+pub const DRAIN_LIMIT_MS: u64 = 3_600_000;
 
 /// A node's scheduling state and health, as computed from its lifecycle record.
 pub(crate) struct Projection {
@@ -40,6 +40,12 @@ impl Projection {
 }
 
 impl FleetState {
+    /// Returns whether the node's scheduling state and health still follow from its conditions,
+    /// holds and operation. Time alone can change that.
+    pub fn is_status_current(&self, node: &Node, now: LogTime) -> bool {
+        self.project(node, now).is_current(node)
+    }
+
     pub(crate) fn project(&self, node: &Node, now: LogTime) -> Projection {
         if self.is_leaving(node) {
             let (administrative, health) = (node.administrative, node.health.clone());
@@ -107,10 +113,10 @@ impl FleetState {
                 drain.running_deadline().filter(|_| self.stop_reason(node, now).is_none())
             }
             _ if self.supports(Feature::Occupancy) => {
-                compat::deadlines::countdown_ms(self, node, operation, now)
+                replay::deadlines::countdown_ms(self, node, operation, now)
                     .and(drain.running_deadline())
             }
-            _ => compat::deadlines::current(self, node, operation, now),
+            _ => replay::deadlines::current(self, node, operation, now),
         }
     }
 
@@ -129,7 +135,7 @@ impl FleetState {
             }
             // The countdown starts when the operation may run.
             _ if self.supports(Feature::Occupancy) => None,
-            _ => compat::deadlines::initial(self, node, operation, now),
+            _ => replay::deadlines::initial(self, node, operation, now),
         }
     }
 

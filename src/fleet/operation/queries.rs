@@ -2,11 +2,11 @@ use std::sync::Arc;
 
 use super::model::{Cause, Operation, OperationId, OperationState, Step};
 use crate::{
-    compat::{self, feature::Feature},
     health::condition::Condition,
     instance::{model::Instance, state::InstanceState},
     node::model::Node,
     pool::mode::Mode,
+    replay::{self, feature::Feature},
     state::FleetState,
     time::LogTime,
 };
@@ -42,11 +42,16 @@ impl FleetState {
         finished.or_else(|| self.operations().map(|(_, one)| one).find(|one| one.id == id))
     }
 
+    /// Returns whether the node's machine is terminated or about to be.
+    pub fn is_leaving(&self, node: &Node) -> bool {
+        node.is_gone() || self.instance_of(node).is_some_and(|instance| !instance.is_live())
+    }
+
     /// Returns since when circuit breakers count the node as unhealthy, if they do. Cloud
     /// interruption notices, repair requests and faults during maintenance do not count.
     pub fn counted_fault_since(&self, node: &Node, now: LogTime) -> Option<LogTime> {
         if !self.has_operations() {
-            return compat::verdicts::latched_since(node);
+            return replay::verdicts::latched_since(node);
         }
         let counts = |one: &&Condition| one.is_fault() || (one.is_hold() && !one.is_unknown);
         let first = node.conditions().iter().filter(counts).map(|one| one.first_seen).min();
@@ -101,21 +106,6 @@ impl FleetState {
         self.supports(Feature::ReturnToService)
             && node.operation().is_some_and(is_stuck)
             && self.offers(node, Step::Reboot)
-    }
-
-    /// Returns whether the next repair can take the place of an automatic GPU reset that could not
-    /// run. Below feature level 4, that takes several attempts, and only a reboot can.
-    #[doc(hidden)]
-    pub fn may_replace_reset(&self, node: &Node) -> bool {
-        if !self.supports(Feature::LeaderPlans) {
-            return self.may_skip_reset(node);
-        }
-        let was_tried = |one: &Operation| {
-            (one.cause, one.step()) == (Cause::Fault, Some(Step::ResetGpu)) && one.attempts > 0
-        };
-        let later = [Step::Reboot, Step::RepairHost, self.goal_for(node, Step::Terminate)];
-        node.operation().is_some_and(was_tried)
-            && later.into_iter().any(|one| self.offers(node, one))
     }
 
     /// Returns whether the time that the node's operation gives working jobs is up.

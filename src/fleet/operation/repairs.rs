@@ -9,16 +9,18 @@ use super::{
     repair_action::{Repair, RepairAction},
 };
 use crate::{
-    compat::{self, feature::Feature},
     health::model::Health,
     limits::REPAIR_HOLDS_MS,
     node::{command::NodeCommand, model::Node},
+    replay::{self, feature::Feature},
     state::FleetState,
     time::LogTime,
 };
 
 /// The label in which an agent lists the repairs that it may perform, separated by commas.
 pub const REPAIR_LABEL: &str = "navarch.repair";
+/// The parameter of a command that the leader issued for a node with work, after its deadline.
+pub const AT_DEADLINE: &str = "at_deadline";
 
 impl NodeCommand {
     /// Returns the repair that this command performs, if any.
@@ -34,7 +36,7 @@ impl FleetState {
     /// [`Node::operation`].
     pub fn repair(&self, node: &Node) -> Option<Repair> {
         if !self.has_operations() {
-            return compat::repairs::progress(self, node);
+            return replay::repairs::progress(self, node);
         }
         node.operation().and_then(Operation::as_repair)
     }

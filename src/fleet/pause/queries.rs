@@ -25,7 +25,7 @@ impl FleetState {
     }
 
     /// Returns the pause with which an empty group has reacted to an earlier cluster.
-    pub(crate) fn automatic_pause(&self) -> Option<&FleetPause> {
+    pub fn automatic_pause(&self) -> Option<&FleetPause> {
         self.fleet_pause().filter(|pause| pause.actor.starts_with("controller:"))
     }
 

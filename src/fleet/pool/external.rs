@@ -45,7 +45,7 @@ impl FleetState {
 
     /// Returns whether the node counts toward its pool's size: it has a running instance, or
     /// belongs to an external pool.
-    pub(crate) fn is_member(&self, node: &Node) -> bool {
+    pub fn is_member(&self, node: &Node) -> bool {
         match self.instance_of(node) {
             Some(instance) => instance.state == InstanceState::Running,
             None => !node.is_gone() && self.external_pool_of(node).is_some(),

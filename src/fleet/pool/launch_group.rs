@@ -6,7 +6,7 @@ use super::model::Pool;
 use crate::{cost::model::cost_by_day, instance::model::Instance, time::LogTime};
 
 /// The default of `workload.gang_timeout`.
-pub(crate) const GANG_TIMEOUT_MS: u64 = 600_000;
+pub const GANG_TIMEOUT_MS: u64 = 600_000;
 
 /// Returns how long a pool keeps an incomplete launch group, or `None` if there is no limit.
 pub fn gang_timeout_ms(spec: &PoolSpec) -> Option<u64> {
@@ -23,7 +23,7 @@ pub fn launch_group_deadline(group: &LaunchGroup, spec: &PoolSpec) -> Option<Log
 }
 
 /// Returns since when a launch group that lacks machines has been paying for the others.
-pub(crate) fn incomplete_since(group: &LaunchGroup) -> Option<LogTime> {
+pub fn incomplete_since(group: &LaunchGroup) -> Option<LogTime> {
     LogTime::optional(group.billed_since_ms).filter(|_| group.members.len() < group.nodes as usize)
 }
 

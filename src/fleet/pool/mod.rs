@@ -12,4 +12,3 @@ pub(crate) mod mode;
 pub(crate) mod model;
 mod queries;
 pub(crate) mod spares;
-mod wire;

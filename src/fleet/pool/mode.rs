@@ -10,8 +10,7 @@ use crate::{
     node::model::Node,
     operation::{
         hold::HoldOwner,
-        model::{Cause, Operation, OperationState, Step},
-        transition::Transition,
+        model::{Operation, Step},
     },
     outcome::Refusal,
     state::FleetState,
@@ -160,24 +159,6 @@ impl FleetState {
         }
     }
 
-    /// Returns the next change that takes back what Navarch began before the node was observed.
-    pub(crate) fn withdrawal(&self, node: &Node) -> Option<Transition> {
-        let restriction = self.restriction(node).filter(|one| one.mode() == Mode::Observe)?;
-        if node.awaits_preflight {
-            return Some(Transition::SkipPreflight(
-                "no preflight check runs in observe mode".to_owned(),
-            ));
-        }
-        if node.operator_hold().is_some_and(|hold| hold.owner != HoldOwner::Operator) {
-            return Some(Transition::ExpireHold);
-        }
-        let operation = node.operation().filter(|one| one.step().is_some())?;
-        let is_requested = matches!(operation.cause, Cause::Operator | Cause::Check);
-        let must_finish = self.is_changing_machine(operation);
-        ((is_requested || operation.is_disrupting()) && !must_finish)
-            .then(|| Transition::Finish(OperationState::Canceled, restriction.to_string()))
-    }
-
     /// Returns whether a fault is an event of an earlier boot, in a pool that others repair.
     pub(crate) fn is_repaired_by_others(&self, node: &Node, fault: &Condition) -> bool {
         (fault.class, fault.source) == (ConditionClass::Fault, ConditionSource::Event)
@@ -192,7 +173,7 @@ impl FleetState {
     }
 
     /// Returns whether a reset, a hand-over or a similar request was sent and cannot be withdrawn.
-    fn is_changing_machine(&self, operation: &Operation) -> bool {
+    pub fn is_changing_machine(&self, operation: &Operation) -> bool {
         (operation.command.is_some() && operation.step().is_some_and(Step::ends_work))
             || self.is_irreversible(operation)
     }

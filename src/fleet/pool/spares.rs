@@ -4,19 +4,16 @@
 //! than the target are in service, and a node becomes a spare while more are. A repaired or
 //! replacement machine therefore becomes the next spare.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
-
-use navarch_proto::api::{PoolInfo, SparesInfo};
-use navarch_util::plural;
+use std::{collections::BTreeMap, sync::Arc};
 
 use super::{mode::Mode, model::Pool};
 use crate::{
-    compat::feature::Feature,
     cost::model::cost_by_day,
     instance::{model::Instance, state::InstanceState},
     node::{model::Node, scheduling_state::SchedulingState, state::NodeState},
+    replay::feature::Feature,
     state::FleetState,
-    time::{HOUR_MS, LogTime},
+    time::LogTime,
 };
 
 impl Node {
@@ -50,7 +47,7 @@ impl FleetState {
 
     /// Returns how many of a pool's nodes should be in service, and how many should be spares. An
     /// external pool takes its spares from its members, and keeps at least one in service.
-    pub(crate) fn target_and_spares(&self, pool: &Pool) -> (u32, u32) {
+    pub fn target_and_spares(&self, pool: &Pool) -> (u32, u32) {
         let name = pool.name.as_str();
         let is_observed = self.pool_spec(name).is_some_and(|spec| Mode::of(spec) == Mode::Observe);
         match self.member_count(name) {
@@ -188,35 +185,6 @@ impl FleetState {
         (exchanged.is_some() || has_room).then_some((lender, exchanged))
     }
 
-    /// Returns the API form of a pool's spares, or `None` if the pool never had any.
-    pub fn spares_info(&self, pool: &Pool, now: LogTime) -> Option<SparesInfo> {
-        let name = pool.name.as_str();
-        if pool.spare_totals.is_none() && self.pool_spec(name)?.spares == 0 {
-            return None;
-        }
-        let totals = pool.spare_totals.clone().unwrap_or_default();
-        let waiting: Vec<_> =
-            self.inactive_in(name).filter(|node| node.spare_since.is_some()).collect();
-        let idle = waiting.iter().map(|node| self.idle_cost(node, now));
-        let hour = (now, now.plus_ms(HOUR_MS));
-        let an_hour = waiting.iter().flat_map(|node| cost_by_day(self.spare_price(node), hour));
-        // An activation counts from its start, and not only once the pool has a spare again.
-        let gpus = self.nodes.in_pool(name).map(|node| node.gpu_count).find(|gpus| *gpus > 0);
-        let active = totals.activated_ms.iter().filter(|_| self.supports(Feature::Incidents));
-        let active = active.map(|at_ms| now.as_ms().saturating_sub(*at_ms));
-        let active = active.map(|ms| ms.saturating_mul(gpus.unwrap_or(0).into()));
-        Some(SparesInfo {
-            wanted: self.target_and_spares(pool).1,
-            ready: count(self.ready_spares(name)),
-            cents_an_hour: cents(an_hour.map(|(_, nano_dollars)| nano_dollars)),
-            idle_cents: cents(idle.chain([totals.idle_nano_dollars])),
-            activations: totals.activations,
-            covered_gpu_seconds: active.fold(totals.covered_gpu_ms, u64::saturating_add) / 1_000,
-            is_upper_bound: waiting.iter().all(|node| self.spare_price(node) > 0.0)
-                && self.has_upper_bound(name),
-        })
-    }
-
     /// Clears a node's spare status and adds its idle cost to the pool's totals.
     pub(crate) fn end_spare(&mut self, node: &Node) {
         if node.spare_since.is_none() {
@@ -237,12 +205,14 @@ impl FleetState {
         Some(Arc::make_mut(pool).spare_totals.get_or_insert_default())
     }
 
-    fn spare_price(&self, node: &Node) -> f64 {
+    /// Returns the hourly price of a node's machine, or 0 if none is recorded.
+    pub fn spare_price(&self, node: &Node) -> f64 {
         let recorded = self.instance_of(node).map(|instance| instance.price_per_hour);
         recorded.or(self.external_pool_of(node).map(|one| one.price_per_hour)).unwrap_or(0.0)
     }
 
-    fn idle_cost(&self, node: &Node, now: LogTime) -> u64 {
+    /// Returns what a spare has cost since it became one, in nanodollars (USD).
+    pub fn idle_cost(&self, node: &Node, now: LogTime) -> u64 {
         let price = self.spare_price(node);
         let days = cost_by_day(price, (node.spare_since.unwrap_or(now), now));
         days.map(|(_, nano_dollars)| nano_dollars).fold(0, u64::saturating_add)
@@ -268,7 +238,7 @@ impl FleetState {
     }
 
     /// Returns a pool's inactive members. An index avoids scanning healthy nodes.
-    fn inactive_in<'a>(&'a self, pool: &str) -> impl Iterator<Item = &'a Arc<Node>> {
+    pub fn inactive_in<'a>(&'a self, pool: &str) -> impl Iterator<Item = &'a Arc<Node>> {
         self.running_in(pool, self.inactive_nodes())
     }
 
@@ -289,49 +259,6 @@ impl FleetState {
 /// Returns whether the node is new, and its scheduler may still start to use it.
 fn may_still_join(node: &Node) -> bool {
     node.is_joining() && node.unusable_for_good().is_none()
-}
-
-/// Formats a one-line summary of the cost and benefit of a pool's spares.
-pub fn spares_summary(info: &SparesInfo) -> String {
-    let SparesInfo { wanted, ready, activations, .. } = info;
-    let up_to = if info.is_upper_bound { "up to " } else { "" };
-    let [an_hour, idle] = [info.cents_an_hour, info.idle_cents]
-        .map(|cents| format!("{up_to}${}.{:02}", cents / 100, cents % 100));
-    let covered = Duration::from_secs(info.covered_gpu_seconds).as_secs_f64() / 3_600.0;
-    let cost = match (info.cents_an_hour, ready) {
-        (0, 1..) => "at an unknown price".to_owned(),
-        _ => format!("at {an_hour} per hour, {idle} so far"),
-    };
-    format!(
-        "{ready} of {wanted} ready {cost}; {activations} activated, covering {covered:.1} GPU-hours"
-    )
-}
-
-/// Returns why a pool has too few ready spares, or `None` if it has enough.
-pub fn spares_shortfall(pool: &PoolInfo) -> Option<String> {
-    let wanted = pool.spares.filter(|spares| spares.ready < spares.wanted)?.wanted;
-    let causes = [
-        (pool.out_of_service?, "out of service"),
-        (pool.size.saturating_sub(pool.running), "starting"),
-        (pool.target.saturating_add(wanted).saturating_sub(pool.size), "not launched yet"),
-    ];
-    let causes = causes.into_iter().filter_map(|(count, state)| match count {
-        0 => None,
-        _ => Some(format!("{count} {} {state}", plural(count, "machine is", "machines are"))),
-    });
-    let text = causes.collect::<Vec<_>>().join(", ");
-    Some(match text.is_empty() {
-        _ if pool.paused => "the pool is paused".to_owned(),
-        false => text,
-        true if pool.external => "no suitable node is known to be idle".to_owned(),
-        true => "no node in service can become a spare yet".to_owned(),
-    })
-}
-
-/// Sums nanodollar amounts and rounds to whole cents.
-fn cents(nano_dollars: impl Iterator<Item = u64>) -> u64 {
-    const CENT: u64 = 10_000_000;
-    nano_dollars.fold(CENT / 2, u64::saturating_add) / CENT
 }
 
 fn count(items: impl Iterator) -> u32 {

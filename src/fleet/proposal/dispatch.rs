@@ -8,7 +8,6 @@ use crate::{
     alert,
     breaker::apply::{override_breaker, record_breaker},
     check::apply::sweeps,
-    compat::{self, feature::Feature},
     config::apply::apply_fleet_spec,
     event::Context,
     group::apply::{
@@ -37,6 +36,7 @@ use crate::{
         set_pool_target, spares,
     },
     provider,
+    replay::{self, feature::Feature},
     rollout::apply::{rollout_turns, rollouts},
     scheduler::apply::{jobs, record_job_results, record_scheduler_nodes},
     state::FleetState,
@@ -50,9 +50,9 @@ pub(crate) fn apply(
 ) -> Result<Accepted, Refusal> {
     adopt_mode::check(&kind, state)?;
     if !state.has_operations() {
-        return compat::proposals::apply(kind, state, context);
+        return replay::proposals::apply(kind, state, context);
     }
-    compat::proposals::check_origin(&kind, context)?;
+    replay::proposals::check_origin(&kind, context)?;
     let has_countdowns = state.supports(Feature::Occupancy);
     let can_stop_operations = matches!(
         kind,
@@ -173,7 +173,7 @@ pub(crate) fn dispatch(
         Kind::ActivateSpare(proposal) => spares::activate(&proposal, state, context),
         Kind::RecordPoolDemand(proposal) => record_pool_demand::apply(proposal, state, context),
         Kind::HoldScaleDown(proposal) => hold_scale_down::apply(&proposal, state, context),
-        Kind::RecordProblems(proposal) => crate::problem::recorded::apply(&proposal, state),
+        Kind::RecordProblems(proposal) => alert::problems::apply(&proposal, state),
         Kind::AcknowledgeProblem(one) => alert::acknowledgments::set(&one, state, context),
         Kind::EndAcknowledgments(one) => Ok(alert::acknowledgments::end(&one, state, context)),
         Kind::RecordAlert(proposal) => alert::apply::apply(&proposal, state, context),

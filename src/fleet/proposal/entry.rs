@@ -12,12 +12,12 @@ use super::dispatch;
 use crate::{
     access::model::Token,
     codec::envelope::{CheckedEnvelope, check_envelope},
-    compat::feature::Feature,
     event::Context,
     idempotency_table::{Lookup, RequestId, StoredOutcome},
     ids::{SessionId, check_text},
     incident::apply::follow,
     outcome::{Applied, ApplyFault, Refusal},
+    replay::feature::Feature,
     state::FleetState,
     time::LogTime,
 };

@@ -6,8 +6,8 @@ use navarch_proto::fleet::FailureKind;
 
 use super::model::{Backoff, BackoffKey, Offering};
 use crate::{
-    compat::{self, feature::Feature},
     instance::{model::Instance, state::InstanceState},
+    replay::{self, feature::Feature},
     state::FleetState,
     time::LogTime,
 };
@@ -26,7 +26,7 @@ impl FleetState {
     /// Returns the offering (instance type, location and market) in an instance's launch request.
     pub fn offering_of(&self, instance: &Instance) -> Offering {
         if !self.supports(Feature::Markets) {
-            return compat::instances::offering(instance);
+            return replay::instances::offering(instance);
         }
         let place = instance.launch_place();
         Offering {

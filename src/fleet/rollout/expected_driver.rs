@@ -16,7 +16,7 @@ const WAIT_MINUTES: u64 = 15;
 impl FleetState {
     /// Returns whether a node that is being verified has the driver that its rollout expects, if
     /// any. Returns `None` while that is unknown.
-    pub(crate) fn driver_result(
+    pub fn driver_result(
         &self,
         node: &Node,
         operation: &Operation,
@@ -31,7 +31,7 @@ impl FleetState {
     }
 
     /// Like [`Self::successor_result`], but the replacement must also have the expected driver.
-    pub(crate) fn replacement_result(
+    pub fn replacement_result(
         &self,
         rollout: &Rollout,
         member: &Member,

@@ -3,11 +3,11 @@ use std::collections::BTreeSet;
 use super::model::{Member, Rollout};
 use crate::{
     breaker::model::BreakerScope,
-    compat::feature::Feature,
     ids::{NodeId, PoolName},
     instance::{model::Instance, state::InstanceState},
     node::model::Node,
     operation::model::Step,
+    replay::feature::Feature,
     state::FleetState,
 };
 

@@ -2,7 +2,6 @@ use navarch_proto::{api::HealthStatus, fleet::FailureKind};
 
 use super::model::{Member, MemberState, Rollout};
 use crate::{
-    compat::{self, feature::Feature},
     ids::NodeId,
     instance::state::InstanceState,
     node::model::Node,
@@ -12,6 +11,7 @@ use crate::{
         need::Need,
         repair_action::RepairAction,
     },
+    replay::{self, feature::Feature},
     state::FleetState,
     time::LogTime,
 };
@@ -194,7 +194,7 @@ impl FleetState {
         let is_in_doubt = node.conditions().iter().any(|one| one.may_be_fault());
         let is_serving = match self.supports(Feature::Serving) {
             true => self.is_serving(node),
-            false => compat::nodes::is_serving(self, node),
+            false => replay::nodes::is_serving(self, node),
         };
         (has_report && !is_in_doubt && is_serving && !node.awaits_preflight)
             .then(|| Ok(format!("replaced by instance {}", instance.id)))

@@ -31,7 +31,7 @@ impl Node {
     }
 
     /// Returns whether the machine has long been lost, and its scheduler cannot reach it either.
-    pub(crate) fn is_dead(&self, now: LogTime) -> bool {
+    pub fn is_dead(&self, now: LogTime) -> bool {
         let Liveness::Lost(loss) = &self.liveness else { return false };
         self.activity() == MachineActivity::Down && loss.at.plus_ms(DEAD_AFTER_MS) <= now
     }

@@ -10,12 +10,12 @@ use std::sync::Arc;
 use navarch_proto::fleet::{NotReady, PoolSpec, not_ready::Verdict};
 
 use crate::{
-    compat::feature::Feature, ids::PoolName, level::needs_demand, node::model::Node,
-    operation::model::Step, state::FleetState,
+    ids::PoolName, level::needs_demand, node::model::Node, operation::model::Step,
+    replay::feature::Feature, state::FleetState,
 };
 
 /// The rule name of the condition that a node has while its scheduler cannot use it.
-pub(crate) const SCHEDULER_RULE: &str = "scheduler-not-ready";
+pub const SCHEDULER_RULE: &str = "scheduler-not-ready";
 
 /// Returns whether a pool autoscales on the job demand that its scheduler reports.
 pub fn scales_by_demand(spec: &PoolSpec) -> bool {
@@ -31,7 +31,7 @@ impl Node {
 
     /// Returns why the node's scheduler cannot use it, once the leader has stopped waiting for that
     /// to change.
-    pub(crate) fn unusable_for_good(&self) -> Option<&NotReady> {
+    pub fn unusable_for_good(&self) -> Option<&NotReady> {
         self.unusable().filter(|one| one.verdict() != Verdict::Unspecified)
     }
 

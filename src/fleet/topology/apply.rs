@@ -5,11 +5,11 @@ use navarch_proto::{
 
 use super::location::LocationSource;
 use crate::{
-    compat::feature::Feature,
     event::{Context, Event, EventKind, Subject},
     limits::MAX_REFRESHED,
     node::model::Node,
     outcome::Refusal,
+    replay::feature::Feature,
     state::FleetState,
 };
 

@@ -1,7 +1,7 @@
 //! Rejection messages and reasons whose wording depends on the feature level.
 //!
 //! The state machine stores these texts, so all replicas must produce the same bytes. Each text is
-//! a function with the same signature in `wording` and in `compat::wording`.
+//! a function with the same signature in `wording` and in `replay::wording`.
 
 /// Defines one function for each text.
 ///
@@ -27,10 +27,10 @@ macro_rules! texts {
 /// Returns a text in the wording of a feature level: `wording!(level, spare_activated(..))`.
 macro_rules! wording {
     ($level:expr, $text:ident($($value:expr),* $(,)?)) => {
-        if $level >= $crate::compat::wording::REPLACED_AT_LEVEL {
+        if $level >= $crate::replay::wording::REPLACED_AT_LEVEL {
             $crate::wording::$text($($value),*)
         } else {
-            $crate::compat::wording::$text($($value),*)
+            $crate::replay::wording::$text($($value),*)
         }
     };
 }

@@ -7,6 +7,7 @@ mod spare_invariants;
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
+use navarch_analysis::pool_info;
 use navarch_controllers::{Notifiers, Providers};
 use navarch_fleet::{FleetState, LogTime, Node, dollars};
 use navarch_host::{Clock, FakeClock, Mutex, SharedRng, SystemSpawner};
@@ -288,7 +289,7 @@ impl SimulationTarget for Scene {
         let now = LogTime::from_ms(self.start_ms + self.now_ms);
         let total = self.bills.total(now.as_ms());
         let state = |pool: &Arc<navarch_fleet::Pool>| {
-            let info = fleet.pool_info(pool);
+            let info = pool_info(&fleet, pool);
             let utilization = self.utilization(&fleet, fleet.nodes_in_pool(&info.name));
             let state = PoolSnapshot {
                 target: info.target,

@@ -3,6 +3,7 @@ use std::{
     sync::Arc,
 };
 
+use navarch_analysis::{dead_work_permission, permissions};
 use navarch_fleet::{FleetState, InstanceState, LogTime, Node, RepairAction, Step};
 use navarch_host::SharedRng;
 use navarch_proto::{api::AckCommandRequest, fleet::UncordonNode};
@@ -192,11 +193,13 @@ impl Workload {
         let now = LogTime::from_ms(now_ms);
         let mut gate = fleet.gate(now);
         let busy = fleet.inactive_nodes().filter(|node| self.scheduler.has_job(node.id.as_str()));
-        busy.flat_map(|node| fleet.permissions(node, now).chain(gate.dead_work_permission(node)))
-            .map(|permission| permission.deadline().as_ms())
-            .filter(|at_ms| now_ms < at_ms.saturating_add(SETTLE_MS))
-            .min()
-            .unwrap_or(u64::MAX)
+        busy.flat_map(|node| {
+            permissions(fleet, node, now).chain(dead_work_permission(&mut gate, node))
+        })
+        .map(|permission| permission.deadline().as_ms())
+        .filter(|at_ms| now_ms < at_ms.saturating_add(SETTLE_MS))
+        .min()
+        .unwrap_or(u64::MAX)
     }
 
     /// Returns whether a controller may act when one of its timers expires.

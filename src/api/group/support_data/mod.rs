@@ -1,6 +1,7 @@
 //! Builds a replica's part of a support bundle. The replica removes the secrets itself, because only
 //! it knows all of them.
 
+use navarch_analysis::instance_info;
 use navarch_util::truncated;
 
 mod redactor;
@@ -94,7 +95,8 @@ fn records(call: &Call, encoder: &Encoder) -> [(&'static str, Value); 4] {
         fleet.instances().filter(|one| one.state != InstanceState::Running && !one.is_finished());
     let instances =
         changing.chain(fleet.instances().filter(|one| one.state == InstanceState::Running));
-    let instances = instances.map(|one| encoder.message("InstanceInfo", &fleet.instance_info(one)));
+    let instances =
+        instances.map(|one| encoder.message("InstanceInfo", &instance_info(&fleet, one)));
     let events = fleet.events_since(before_events(fleet), MAX_EVENTS);
     [
         (

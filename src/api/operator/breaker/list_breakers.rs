@@ -1,5 +1,6 @@
 use std::sync::Arc;
 
+use navarch_analysis::breaker_info;
 use navarch_fleet::{BreakerKey, BreakerScope, FleetState};
 use navarch_proto::{
     api::{BreakerInfo, ListBreakersRequest, ListBreakersResponse},
@@ -22,7 +23,7 @@ pub(crate) async fn list_breakers(
     let keys = keys
         .iter()
         .filter(|key| scope.is_all() || (key.scope == BreakerScope::Pool && scope.has(&key.name)));
-    let breakers = keys.map(|key| view.fleet.breaker_info(key, now)).collect();
+    let breakers = keys.map(|key| breaker_info(&view.fleet, key, now)).collect();
     Ok(Answer { message: ListBreakersResponse { breakers }, index: view.index })
 }
 

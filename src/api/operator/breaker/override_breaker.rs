@@ -1,3 +1,4 @@
+use navarch_analysis::{breaker_info, overlapping_breakers};
 use navarch_proto::{
     api::{
         OverrideBreakerRequest, OverrideBreakerResponse, ResetBreakerRequest, ResetBreakerResponse,
@@ -27,10 +28,10 @@ pub(crate) async fn override_breaker(
     };
     let committed = call.propose(Kind::OverrideBreaker(override_request), &author).await?;
     let now = call.api.store.log_time();
-    let breaker = Some(call.api.store.view().fleet.breaker_info(&key, now));
+    let breaker = Some(breaker_info(&call.api.store.view().fleet, &key, now));
     let fleet = call.local_view().fleet;
-    let others = fleet.overlapping_breakers(&key, now);
-    let overlapping = others.iter().map(|other| fleet.breaker_info(other, now)).collect();
+    let others = overlapping_breakers(&fleet, &key, now);
+    let overlapping = others.iter().map(|other| breaker_info(&fleet, other, now)).collect();
     Ok(Answer { message: OverrideBreakerResponse { breaker, overlapping }, index: committed.index })
 }
 
@@ -52,6 +53,6 @@ pub(crate) async fn reset_breaker(
     };
     let committed = call.propose(Kind::OverrideBreaker(override_request), &author).await?;
     let now = call.api.store.log_time();
-    let breaker = Some(call.api.store.view().fleet.breaker_info(&key, now));
+    let breaker = Some(breaker_info(&call.api.store.view().fleet, &key, now));
     Ok(Answer { message: ResetBreakerResponse { breaker }, index: committed.index })
 }

@@ -1,6 +1,7 @@
 //! Reports what starts or ends when a configuration changes the mode of a pool or a provider.
 //! `next` is the fleet with the new modes.
 
+use navarch_analysis::operation_info;
 use navarch_fleet::{FleetState, Gate, Instance, InstanceState, Mode, Node, Restriction, Step};
 use navarch_proto::api::OperationInfo;
 
@@ -20,7 +21,7 @@ pub(crate) fn released_operations(
             && fleet.restriction(node).is_some()
             && next.restriction(node).is_none()
     });
-    released.map(|(_, operation)| fleet.operation_info(operation, gate)).collect()
+    released.map(|(_, operation)| operation_info(fleet, operation, gate)).collect()
 }
 
 /// Names the nodes that are cordoned or return to service because observe mode ends or begins.

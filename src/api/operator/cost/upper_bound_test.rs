@@ -1,6 +1,7 @@
 //! Tests of the costs of spot and reserved machines that have no price of their own.
 
 use bytes::Bytes;
+use navarch_analysis::instance_info;
 use navarch_fleet::{FleetState, LogTime, Price, UPPER_BOUND_NOTE};
 use navarch_proto::{
     api::{CostGroup, CostInfo, RegisterNodeRequest},
@@ -138,7 +139,7 @@ async fn spot_machine_without_its_own_price_spends_the_cost_budget_and_is_labele
         for text in [hold, finding, caveat, cost_warnings(&fleet).concat()] {
             assert!(text.contains(UPPER_BOUND_NOTE) && !text.contains("leaves out"), "{text}");
         }
-        let info = fleet.instance_info(fleet.instance("i1").unwrap());
+        let info = instance_info(&fleet, fleet.instance("i1").unwrap());
         assert_eq!((info.price_per_hour, info.price_is_upper_bound), (50.0, true));
     }
 }

@@ -1,9 +1,10 @@
 //! The short explanation of a node, which says each thing once: what is wrong, what Navarch is
 //! doing, until when, and what an operator can do.
 
-use navarch_fleet::{
-    Decision, Feature, FleetState, LogTime, Mode, Node, NodeState, Problem, ProblemKind, Remedy,
+use navarch_analysis::{
+    Decision, Problem, ProblemKind, Remedy, dead_work_permission, decide, operation_info,
 };
+use navarch_fleet::{Feature, FleetState, LogTime, Mode, Node, NodeState, shell_command};
 use navarch_proto::api::{Finding, FleetEvent, HealthStatus, NodeBrief, OperationInfo};
 
 use super::{
@@ -40,7 +41,7 @@ impl Facts<'_> {
         let messages = node.conditions().iter().map(|one| &*one.message);
         let reasons = node.operation().map(|one| &*one.reason).into_iter().chain(messages);
         reasons.filter(|part| cause.contains(part)).for_each(|part| clauses.add(part));
-        let info = node.operation().map(|one| fleet.operation_info(one, &mut fleet.gate(now)));
+        let info = node.operation().map(|one| operation_info(&fleet, one, &mut fleet.gate(now)));
         if let Some(restriction) = fleet.restriction(node).filter(|_| info.is_some()) {
             clauses.add(&restriction.to_string());
         }
@@ -100,7 +101,7 @@ impl Facts<'_> {
     /// Returns when the jobs on a stopped GPU are evicted, if that is still to come.
     fn dead_jobs_leave_at(&self) -> Option<LogTime> {
         self.node.administrative.unfinished_drain()?;
-        let permission = self.fleet.gate(self.now).dead_work_permission(self.node)?;
+        let permission = dead_work_permission(&mut self.fleet.gate(self.now), self.node)?;
         Some(permission.deadline()).filter(|at| self.now < *at)
     }
 
@@ -118,7 +119,7 @@ impl Facts<'_> {
                 return None;
             }
             None => {
-                let command = Problem::command("acknowledge --reason TEXT", self.node.id.as_str());
+                let command = shell_command("acknowledge --reason TEXT", self.node.id.as_str());
                 format!("{}; `{command}` silences it for a day", problem.severity().name())
             }
         };
@@ -135,13 +136,13 @@ impl Facts<'_> {
     fn advice(&self) -> Option<String> {
         let Self { fleet, node, now, .. } = *self;
         let (id, has_operation) = (node.id.as_str(), node.operation().is_some());
-        if let Decision::Wait(wait) = fleet.gate(now).decide(node, None)
+        if let Decision::Wait(wait) = decide(&mut fleet.gate(now), node, None)
             && let Some(remedy) = wait.remedy
         {
             return Some(remedy.to_string());
         }
         let is_stopped = fleet.is_in_outage(node) || fleet.stopped_by(node, now).is_some();
-        let own = Problem::command("explain node", id);
+        let own = shell_command("explain node", id);
         let has = |kind| self.problems.iter().any(|one| one.kind == kind);
         Some(match (fleet.restriction(node), fleet.pause_of_node(node)) {
             _ if is_stopped && self.state.is_failed() => {

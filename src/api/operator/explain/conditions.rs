@@ -3,6 +3,7 @@
 
 use std::collections::BTreeSet;
 
+use navarch_analysis::{conditions_info, holds_info};
 use navarch_fleet::{Condition, ConditionClass, ConditionSource, FleetState, LogTime, Node};
 use navarch_proto::{
     api::{Finding, MachineChecks, NodeHold},
@@ -18,7 +19,7 @@ use crate::durations::relative;
 /// Returns one line of explanation for each of the node's conditions and holds (reasons why it is
 /// unschedulable). All holds that conditions cause share one line.
 pub(crate) fn findings(fleet: &FleetState, node: &Node, now: LogTime) -> Vec<Finding> {
-    let infos = fleet.conditions_info(node, now);
+    let infos = conditions_info(fleet, node, now);
     // The list starts with the conditions that are stored on the node. The rest are derived from
     // the workload scheduler's reports and from missing heartbeats.
     let texts = infos.iter().enumerate().map(|(index, info)| match node.conditions().get(index) {
@@ -37,7 +38,7 @@ pub(crate) fn findings(fleet: &FleetState, node: &Node, now: LogTime) -> Vec<Fin
     });
     let mut findings: Vec<_> = texts.map(|text| finding("condition", text)).collect();
     let (by_conditions, holds): (Vec<_>, Vec<_>) =
-        fleet.holds_info(node, now).into_iter().partition(|one| one.owner == "condition");
+        holds_info(fleet, node, now).into_iter().partition(|one| one.owner == "condition");
     findings.extend(held_by(&by_conditions).map(|text| finding("hold", text)));
     findings.extend(holds.iter().map(|one| finding("hold", hold(fleet, node, one, now))));
     findings

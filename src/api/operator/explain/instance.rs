@@ -1,3 +1,4 @@
+use navarch_analysis::operation_info;
 use navarch_fleet::{FleetState, Instance, InstanceState, LogTime};
 use navarch_proto::api::ExplainResponse;
 use navarch_provider::set_up::set_up_of;
@@ -88,7 +89,7 @@ fn waits_for(fleet: &FleetState, instance: &Instance, now: LogTime) -> String {
         InstanceState::Running => {
             let node = fleet.node_of_instance(instance.id.as_str());
             node.and_then(|node| node.operation()).map_or("nothing".to_owned(), |operation| {
-                let info = fleet.operation_info(operation, &mut fleet.gate(now));
+                let info = operation_info(fleet, operation, &mut fleet.gate(now));
                 format!("operation {} ({}): {}", info.id, info.cause, outlook(&info))
             })
         }

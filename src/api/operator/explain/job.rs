@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use navarch_analysis::{node_problems, operation_info};
 use navarch_fleet::{Feature, FleetState, LogTime, describe_outcome};
 use navarch_proto::api::{
     ExplainResponse, Finding, Incident, JobOutcome, JobRecord, OperationInfo,
@@ -46,7 +47,7 @@ pub(super) fn explain(
         records.iter().filter_map(|job| job.operation_id.parse().ok()).collect();
     let mut gate = fleet.gate(now);
     findings.extend(operations.into_iter().filter_map(|id| fleet.operation(id)).map(|one| {
-        let OperationInfo { id, cause, node_id, state, .. } = fleet.operation_info(one, &mut gate);
+        let OperationInfo { id, cause, node_id, state, .. } = operation_info(fleet, one, &mut gate);
         finding("operation", format!("{id} ({cause}) on node {node_id}: {state}"))
     }));
     let incidents: BTreeSet<_> =
@@ -70,7 +71,7 @@ fn problems(fleet: &FleetState, job: &JobRecord, now: LogTime) -> Vec<Finding> {
     if !is_current || job.outcome() == JobOutcome::Ended {
         return Vec::new();
     }
-    fleet.node_problems(node, now).iter().map(|one| finding("problem", &one.text)).collect()
+    node_problems(fleet, node, now).iter().map(|one| finding("problem", &one.text)).collect()
 }
 
 /// Returns whether `id` names the job with or without its kind, or a Pod without its namespace. The

@@ -1,8 +1,8 @@
 //! Reports the machines that a pool collects for a multi-node job.
 
 use navarch_fleet::{
-    FleetState, LogTime, Pool, Problem, dollars, gang_timeout_ms, launch_group_cost,
-    launch_group_deadline,
+    FleetState, LogTime, Pool, dollars, gang_timeout_ms, launch_group_cost, launch_group_deadline,
+    shell_command,
 };
 use navarch_proto::{
     api::Finding,
@@ -85,7 +85,7 @@ fn next_attempt(spec: &PoolSpec, release: &GroupRelease, now: LogTime) -> String
     let at = LogTime::from_ms(release.until_ms);
     let when = match at > now {
         true => {
-            let retry = Problem::command("pool retry", &spec.name);
+            let retry = shell_command("pool retry", &spec.name);
             format!("{}, or run `{retry}`", relative(at, now))
         }
         false => "once the pool may grow, and the job fits within max_nodes".to_owned(),

@@ -1,3 +1,4 @@
+use navarch_analysis::{conditions_info, dead_work_permission, dispute, holds_info, node_problems};
 use navarch_fleet::{BreakerKey, FleetState, Liveness, LogTime, Node, NodeState, SchedulingState};
 use navarch_proto::api::{
     DecidingEvent, ExplainResponse, Finding, HealthEventType, HealthStatus, NodeBrief, NodeStatus,
@@ -44,7 +45,7 @@ pub(crate) fn explain(
     ];
     findings.extend(scheduler(node));
     findings.extend(dead_jobs(fleet, node, now));
-    let problems = fleet.node_problems(node, now);
+    let problems = node_problems(fleet, node, now);
     findings.extend(problems.iter().map(|one| finding("problem", &one.text)));
     // An operator's repair request is stored as a health event. Omit that event, because the
     // `health` line of the output already shows the request.
@@ -88,7 +89,7 @@ fn scheduler(node: &Node) -> Option<Finding> {
 
 /// Describes the early eviction of dead jobs, which does not wait for the drain's deadline.
 fn dead_jobs(fleet: &FleetState, node: &Node, now: LogTime) -> Option<Finding> {
-    let deadline = fleet.gate(now).dead_work_permission(node)?.deadline();
+    let deadline = dead_work_permission(&mut fleet.gate(now), node)?.deadline();
     let is_drained =
         matches!(node.administrative, SchedulingState::Draining(drain) if drain.drained);
     let mut text = format!(
@@ -107,7 +108,7 @@ fn dead_jobs(fleet: &FleetState, node: &Node, now: LogTime) -> Option<Finding> {
 fn mode(fleet: &FleetState, node: &Node) -> Vec<Finding> {
     let restriction = fleet.restriction(node).filter(|_| !node.is_gone());
     let mode = restriction.map(|one| finding("mode", format!("{one}: {}", one.mode().effect())));
-    let dispute = fleet.dispute(node).map(|(what, remedy)| format!("the node {what}; {remedy}"));
+    let dispute = dispute(fleet, node).map(|(what, remedy)| format!("the node {what}; {remedy}"));
     mode.into_iter().chain(dispute.map(|text| finding("conflict", text))).collect()
 }
 
@@ -117,9 +118,9 @@ fn why(fleet: &FleetState, node: &Node, is_overdue: bool, now: LogTime) -> Strin
     let is_active = node.status() == NodeStatus::Active;
     let remark = || {
         let operation = node.operation().map(|one| format!("operation {}: {}", one.id, one.reason));
-        let hold = fleet.holds_info(node, now).into_iter().next();
+        let hold = holds_info(fleet, node, now).into_iter().next();
         let hold = hold.map(|one| format!("held by the {}: {}", one.owner, one.reason));
-        let condition = fleet.conditions_info(node, now).into_iter().next().map(|one| {
+        let condition = conditions_info(fleet, node, now).into_iter().next().map(|one| {
             let overridden = if one.overridden { "overridden " } else { "" };
             format!("{overridden}{}: {}", one.class, one.message)
         });

@@ -1,7 +1,8 @@
 //! Describes a node's repair or other operation, or why a faulty node has none, from feature level
 //! 2 on.
 
-use navarch_fleet::{FleetState, LogTime, Node, Remedy, Step};
+use navarch_analysis::{Remedy, decide, needs_refresh, operation_info};
+use navarch_fleet::{FleetState, LogTime, Node, Step};
 use navarch_proto::api::{Finding, OperationInfo, OperationStep};
 
 use super::lines::{finding, log_time, relative_to};
@@ -12,7 +13,7 @@ pub(super) fn findings(fleet: &FleetState, node: &Node, now: LogTime) -> Vec<Fin
     let mut gate = fleet.gate(now);
     let Some(operation) = node.operation() else {
         let last = fleet.finished_operations().rfind(|one| one.node_id == node.id).map(|one| {
-            let info = fleet.operation_info(one, &mut gate);
+            let info = operation_info(fleet, one, &mut gate);
             let at = relative_to(info.finished_at.as_ref(), now).unwrap_or_default();
             let OperationInfo { id, cause, state, message, .. } = info;
             finding("last operation", format!("{id} ({cause}) ended as {state} {at}: {message}"))
@@ -21,14 +22,14 @@ pub(super) fn findings(fleet: &FleetState, node: &Node, now: LogTime) -> Vec<Fin
             .map(|why| finding("operation", format!("none: {why}")));
         return none.into_iter().chain(last).collect();
     };
-    let info = fleet.operation_info(operation, &mut gate);
+    let info = operation_info(fleet, operation, &mut gate);
     let created = relative_to(info.created_at.as_ref(), now).unwrap_or_default();
     let OperationInfo { id, cause, state, reason, .. } = &info;
     let headline = format!("{id} ({cause}) is {state}, created {created}: {reason}");
     let mut findings = vec![finding("operation", headline)];
     let done = info.steps.iter().take(operation.done.len());
     findings.extend(done.map(|step| finding("finished step", finished(step, now))));
-    let remedy = gate.decide(node, None).wait().and_then(|wait| wait.remedy);
+    let remedy = decide(&mut gate, node, None).wait().and_then(|wait| wait.remedy);
     findings.extend(operation.step().map(|_| finding("current step", current(&info, remedy, now))));
     findings
         .extend(info.jobs.iter().map(|job| finding("job", navarch_fleet::describe_outcome(job))));
@@ -119,7 +120,7 @@ pub(super) fn why_no_operation(fleet: &FleetState, node: &Node, now: LogTime) ->
     Some(match (is_confirmed, limit) {
         (false, None) => "the fault is not confirmed yet".to_owned(),
         (false, Some(limit)) => format!("the fault is not confirmed yet, and {limit}"),
-        (true, Some(limit)) if !fleet.needs_refresh(node, now) => {
+        (true, Some(limit)) if !needs_refresh(fleet, node, now) => {
             format!("no remaining repair is both enabled and possible on this node, and {limit}")
         }
         (true, _) => "the leader is about to decide whether the node needs a repair".to_owned(),

@@ -1,3 +1,4 @@
+use navarch_analysis::{dispute, member_source, selection_gap};
 use navarch_fleet::{BreakerKey, Cooldown, FleetState, LogTime, Now, Pool, PoolCounts};
 use navarch_proto::{
     api::{ExplainResponse, Finding},
@@ -44,8 +45,9 @@ pub(in crate::operator) fn explain(
     findings.extend(cost_budget(fleet, spec, now));
     findings.extend((nodes.total() > 0).then(|| finding("nodes", nodes.to_string())));
     let info = crate::pool_info::info(fleet, liveness, pool, now);
-    findings.extend(info.spares.map(|one| finding("spares", navarch_fleet::spares_summary(&one))));
-    let shortfall = navarch_fleet::spares_shortfall(&info);
+    findings
+        .extend(info.spares.map(|one| finding("spares", navarch_analysis::spares_summary(&one))));
+    let shortfall = navarch_analysis::spares_shortfall(&info);
     findings.extend(shortfall.map(|why| finding("spares", format!("too few are ready: {why}"))));
     if !spec.spares_from.is_empty() {
         let ready = crate::pool_info::ready_spares(fleet, liveness, &spec.spares_from, now);
@@ -82,14 +84,14 @@ pub(in crate::operator) fn explain(
 /// Describes the members of an external pool. Returns `None` for another pool.
 fn members(fleet: &FleetState, pool: &Pool) -> Option<Vec<Finding>> {
     const MAX_CONFLICTS: usize = 10;
-    let mut findings = vec![finding("members", fleet.member_source(pool.name.as_str())?)];
-    let gap = fleet.selection_gap(pool);
+    let mut findings = vec![finding("members", member_source(fleet, pool.name.as_str())?)];
+    let gap = selection_gap(fleet, pool);
     findings.extend(gap.map(|(what, remedy)| finding("selection", format!("{what}; {remedy}"))));
     let claimed = fleet.tracked_nodes().filter(|node| {
         node.pool.as_ref() == Some(&pool.name) || node.selected_by().contains(&pool.name)
     });
     let conflicts = claimed.filter_map(|node| {
-        let (what, remedy) = fleet.dispute(node)?;
+        let (what, remedy) = dispute(fleet, node)?;
         Some(finding("conflict", format!("node {} {what}; {remedy}", node.id)))
     });
     findings.extend(conflicts.take(MAX_CONFLICTS));

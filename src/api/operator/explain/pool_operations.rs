@@ -1,6 +1,7 @@
 //! Describes a pool's repairs and other node operations, and its machines that are in maintenance
 //! or only monitored (observe mode), from feature level 2 on.
 
+use navarch_analysis::operation_info;
 use navarch_fleet::{Cause, FleetState, LogTime, Now, OperationState, Pool, RolloutState};
 use navarch_proto::api::{Finding, OperationInfo, RolloutInfo};
 use navarch_rollout::progress;
@@ -27,7 +28,7 @@ pub(super) fn findings(fleet: &FleetState, pool: &Pool, clocks: Now) -> Vec<Find
     let mut gate = fleet.gate(now);
     let listed = operations.iter().take(MAX_OPERATIONS).map(|one| {
         let OperationInfo { id, cause, node_id, state, step, message, .. } =
-            fleet.operation_info(one, &mut gate);
+            operation_info(fleet, one, &mut gate);
         let text = format!("{id} ({cause}) on node {node_id} is {state} at {step}: {message}");
         finding("operation", text)
     });

@@ -1,6 +1,6 @@
 //! Reports the workload scheduler's demand for a pool, and its view of the pool's nodes.
 
-use navarch_fleet::{FleetState, LogTime, Pool, Problem};
+use navarch_fleet::{FleetState, LogTime, Pool, shell_command};
 use navarch_proto::{api::Finding, fleet::PoolSpec};
 
 use super::{
@@ -35,7 +35,7 @@ fn backoffs(pool: &Pool, now: LogTime) -> Vec<Finding> {
     let jobs = pool.backoffs.jobs.iter();
     let jobs = jobs.map(|(job, one)| (format!("{job} did not start on idle nodes"), one.until_ms));
     let active = waste.into_iter().chain(jobs).filter(|(_, until_ms)| now.as_ms() < *until_ms);
-    let retry = Problem::command("pool retry", pool.name.as_str());
+    let retry = shell_command("pool retry", pool.name.as_str());
     let describe = |(what, until_ms): (String, u64)| {
         let next = relative(LogTime::from_ms(until_ms), now);
         finding("backoff", format!("{what}; the next attempt is {next}, or after `{retry}`"))

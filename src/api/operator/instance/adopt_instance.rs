@@ -8,6 +8,7 @@
 
 use std::collections::BTreeMap;
 
+use navarch_analysis::instance_info;
 use navarch_fleet::{FleetState, Instance, InstanceState};
 use navarch_proto::{
     api::{AdoptInstanceRequest, AdoptInstanceResponse},
@@ -58,7 +59,7 @@ pub(crate) async fn adopt_instance(
         );
         not_tagged(&request, &error, &outcome)
     })?;
-    let instance = Some(fleet.instance_info(instance));
+    let instance = Some(instance_info(&fleet, instance));
     Ok(Answer { message: AdoptInstanceResponse { instance }, index })
 }
 

@@ -56,7 +56,7 @@ pub(crate) async fn end_adoption(
 }
 
 fn forecast(api: &Api, fleet: &FleetState) -> EndAdoptionResponse {
-    let mut message = fleet.forecast();
+    let mut message = navarch_analysis::forecast(fleet);
     (message.unknown_agents, message.unknown_agent_ids) = unknown_agents(api, fleet);
     let silent =
         fleet.nodes().filter(|node| !node.is_gone() && api.liveness.of(node.number).seen_ms == 0);

@@ -1,4 +1,5 @@
 use bytes::Bytes;
+use navarch_analysis::{clear_for_operator, instance_info};
 use navarch_fleet::{Feature, FleetState, Instance, LogTime, SchedulingState};
 use navarch_proto::{
     api::{
@@ -39,7 +40,7 @@ pub(crate) async fn terminate_instance(
     };
     let committed = call.propose(Kind::TerminateInstance(terminate), &author).await?;
     let fleet = call.api.store.view().fleet;
-    let instance = fleet.instance(&instance_id).map(|instance| fleet.instance_info(instance));
+    let instance = fleet.instance(&instance_id).map(|instance| instance_info(&fleet, instance));
     Ok(Answer { message: TerminateInstanceResponse { instance }, index: committed.index })
 }
 
@@ -92,7 +93,7 @@ pub(crate) fn evidence(
     if drain.drained && is_final && !fleet.supports(Feature::Occupancy) {
         return ends_all();
     }
-    match FleetState::clear_for_operator(node, &seen, request.after_deadline, now) {
+    match clear_for_operator(node, &seen, request.after_deadline, now) {
         Ok(clearance) => Ok((clearance.witness(), clearance.jobs().to_vec())),
         Err(work) => Err(Status::failed_precondition(format!(
             "node {id} is not known to be free; wait for {work} to end, or force the termination"

@@ -1,3 +1,4 @@
+use navarch_analysis::command_info;
 use navarch_proto::api::{GetCommandRequest, GetCommandResponse};
 use tonic::Status;
 
@@ -15,6 +16,6 @@ pub(crate) async fn get_command(
             request.command_id
         )));
     };
-    let command = Some(command.to_info());
+    let command = Some(command_info(command));
     Ok(Answer { message: GetCommandResponse { command }, index: view.index })
 }

@@ -1,3 +1,4 @@
+use navarch_analysis::command_info;
 use navarch_proto::api::{ListCommandsRequest, ListCommandsResponse};
 use tonic::Status;
 
@@ -13,7 +14,11 @@ pub(crate) async fn list_commands(
     if view.fleet.node(&request.node_id).is_none() {
         return Err(unknown_node(&request.node_id));
     }
-    let commands =
-        view.fleet.commands_of(&request.node_id).iter().map(|command| command.to_info()).collect();
+    let commands = view
+        .fleet
+        .commands_of(&request.node_id)
+        .iter()
+        .map(|command| command_info(command))
+        .collect();
     Ok(Answer { message: ListCommandsResponse { commands }, index: view.index })
 }

@@ -1,3 +1,4 @@
+use navarch_analysis::holds_info;
 use navarch_fleet::{FleetState, LogTime, Node};
 use navarch_proto::{api::MaintenanceInfo, timestamp::to_unix_ms};
 
@@ -14,7 +15,7 @@ pub(crate) fn long_maintenance(fleet: &FleetState, now: LogTime) -> Vec<Maintena
 }
 
 fn of_node(fleet: &FleetState, node: &Node, now: LogTime) -> Option<(u64, MaintenanceInfo)> {
-    let holds = fleet.holds_info(node, now).into_iter();
+    let holds = holds_info(fleet, node, now).into_iter();
     let (since_ms, hold) = holds
         .filter(|hold| matches!(hold.owner.as_str(), "operator" | "scheduler"))
         .filter_map(|hold| Some((to_unix_ms(hold.since.as_ref()?), hold)))

@@ -1,3 +1,4 @@
+use navarch_analysis::find_nodes;
 use navarch_fleet::limits::MAX_NODE_NAMES;
 use navarch_proto::api::{NodeMatches, ResolveNodesRequest, ResolveNodesResponse};
 use tonic::Status;
@@ -19,7 +20,7 @@ pub(crate) async fn resolve_nodes(
         )));
     }
     let view = call.view().await?;
-    let matches = view.fleet.find_nodes(&request.names, |nodes| NodeMatches {
+    let matches = find_nodes(&view.fleet, &request.names, |nodes| NodeMatches {
         count: u32::try_from(nodes.len()).unwrap_or(u32::MAX),
         node_ids: nodes.iter().take(MAX_LISTED).map(|node| node.id.to_string()).collect(),
     });

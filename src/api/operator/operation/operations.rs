@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 
+use navarch_analysis::operation_info;
 use navarch_fleet::{FleetState, Operation, OperationId, PoolName};
 use navarch_proto::{
     api::{
@@ -54,7 +55,7 @@ pub(crate) async fn list_operations(
         all.into_iter(),
         request.page_size,
         |one| one.id.to_string(),
-        |one| fleet.operation_info(one, &mut gate),
+        |one| operation_info(fleet, one, &mut gate),
     )?;
     Ok(Answer {
         message: ListOperationsResponse { operations, next_page_token },
@@ -128,5 +129,5 @@ fn parse(id: &str) -> Result<OperationId, Status> {
 
 /// Returns an operation's API message, or `None` if the view has no such operation.
 pub(crate) fn info(call: &Call, view: &View, id: OperationId) -> Option<OperationInfo> {
-    Some(view.fleet.operation_info(view.fleet.operation(id)?, &mut call.api.gate(view)))
+    Some(operation_info(&view.fleet, view.fleet.operation(id)?, &mut call.api.gate(view)))
 }

@@ -1,6 +1,7 @@
 //! Tests that `pool scale`, `explain pool` and `snapshot end-adoption` correctly predict which
 //! machines are terminated.
 
+use navarch_analysis::forecast;
 use navarch_fleet::{GPU_PROCESSES_LABEL, LogTime, REPAIR_LABEL};
 use navarch_proto::{
     api::{GpuProcesses, NodeMetadata, RegisterNodeRequest, ScalePoolRequest},
@@ -143,7 +144,7 @@ async fn preview_of_resuming_after_a_restore_lists_overdue_drains_and_pending_te
     let (fleet, later) = (store.view().fleet, now(&store).plus_ms(660_000));
     let listed: Vec<_> = fleet.nodes().filter_map(|node| disruption(&fleet, node, later)).collect();
     assert_eq!(listed, ["m1: the deadline of its drain was 10 min ago"]);
-    let forecast = fleet.forecast();
+    let forecast = forecast(&fleet);
     assert_eq!(forecast.terminations, ["i2 (running, machine m2 of cloud, pool a)"]);
     assert_eq!(forecast.pools[0].to_terminate, 1);
 }
@@ -174,7 +175,7 @@ async fn post_restore_dry_run_predicts_no_terminations_in_paused_or_observe_only
     let (observed, paused) = (above_target(", mode: observe"), above_target(""));
     let pause = PausePool { pool: "a".to_owned(), paused: true, ..Default::default() };
     accept(&paused, Kind::PausePool(pause));
-    let to_terminate = |store: FleetStore| store.view().fleet.forecast().pools[0].to_terminate;
+    let to_terminate = |store: FleetStore| forecast(&store.view().fleet).pools[0].to_terminate;
     assert_eq!([observed, paused].map(to_terminate), [0, 0]);
 }
 

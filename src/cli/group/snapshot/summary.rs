@@ -1,5 +1,6 @@
 use std::collections::BTreeMap;
 
+use navarch_analysis::pool_info;
 use navarch_cluster::{SnapshotInfo, SnapshotReplica};
 use navarch_fleet::{FleetState, LogTime};
 use navarch_proto::api::{InstanceState, PoolInfo};
@@ -42,7 +43,7 @@ impl Summary {
             session: fleet.session().id.0,
             nodes,
             instances,
-            pools: fleet.pools().map(|pool| fleet.pool_info(pool)).collect(),
+            pools: fleet.pools().map(|pool| pool_info(fleet, pool)).collect(),
             first_event: fleet.first_event_index(),
             last_event: fleet.last_event_index(),
             adopting: fleet.adoption().is_some(),

@@ -4,6 +4,7 @@ use std::{
     sync::Arc,
 };
 
+use navarch_analysis::clear_step;
 use navarch_fleet::{
     Cause, EventKind, FleetState, Gate, INSTANCE_LABEL, LogTime, Node, NodeId, PoolName, Step,
 };
@@ -122,8 +123,7 @@ impl<'a> Disposal<'a> {
         let denial = self.gate.check_orphan(provider, pool, Some(node)).err();
         let work = || {
             let seen = self.schedulers.observe(fleet, node, self.now);
-            fleet
-                .clear(node, &seen, self.now)
+            clear_step(fleet, node, &seen, self.now)
                 .err()
                 .filter(|_| !compat::orphans::trusts_drain(fleet))
         };

@@ -3,7 +3,8 @@
 
 use std::sync::Arc;
 
-use navarch_fleet::{EventKind, FleetState, HOUR_MS, Problem, ProblemKind};
+use navarch_analysis::{Problem, ProblemKind, last_known_problem};
+use navarch_fleet::{EventKind, FleetState, HOUR_MS};
 use navarch_proto::{api::FleetEvent, timestamp::to_unix_ms};
 use navarch_store::liveness::Liveness;
 
@@ -56,7 +57,7 @@ impl ProblemSource for OrphanAlerts {
             let next = "navarch instance terminate --orphans --dry-run";
             let problem = Problem::new(ProblemKind::Orphans, &format!("{name}/held"), text, next);
             match self.0.held_orphans().count(name) {
-                None => fleet.last_known_problem(&problem.key),
+                None => last_known_problem(fleet, &problem.key),
                 Some(0) => None,
                 Some(_) => Some(problem.about("provider", name)),
             }

@@ -3,6 +3,7 @@
 
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 
+use navarch_analysis::needs_refresh;
 use navarch_fleet::{DrainRequest, FRESH_MS, HOUR_MS, SchedulingState, Step};
 use navarch_proto::fleet::proposal::Kind;
 
@@ -24,7 +25,7 @@ impl State {
         let is_drained =
             matches!(node.administrative, SchedulingState::Draining(one) if one.drained);
         (std::mem::discriminant(&node.administrative), is_drained).hash(hasher);
-        self.fleet.needs_refresh(node, now).hash(hasher);
+        needs_refresh(&self.fleet, node, now).hash(hasher);
         for one in node.conditions() {
             (self.fleet.is_confirmed(node, one, now), one.tried.map(|one| one.name())).hash(hasher);
         }

@@ -7,9 +7,12 @@ use navarch_agent_protocol::{
     idle_wait::Processes,
     permit::{Check, Permit, VALID_FOR},
 };
+use navarch_analysis::{
+    CommandPermit, Decision, command_permit, decide, due_changes, node_problems,
+};
 use navarch_fleet::{
-    AgentTestimony, Cause, CommandPermit, Decision, ENVELOPE_FORMAT, FleetState, HOUR_MS, LogTime,
-    Node, Observed, Occupancy, RepairScope, SchedulingState, Step, Testimony,
+    AgentTestimony, Cause, ENVELOPE_FORMAT, FleetState, HOUR_MS, LogTime, Node, Observed,
+    Occupancy, RepairScope, SchedulingState, Step, Testimony,
 };
 use navarch_proto::{
     api::{CommandResult, GpuProcesses, HealthStatus, JobRecord},
@@ -150,7 +153,7 @@ impl State {
             || node.operator_hold().is_some()
             || node.is_lost()
             || node.conditions().iter().any(|one| one.overridden_at.is_some())
-            || !self.fleet.node_problems(node, self.time()).is_empty()
+            || !node_problems(&self.fleet, node, self.time()).is_empty()
     }
 
     /// Returns the state after a move, or `None` if the move is not possible.
@@ -248,14 +251,15 @@ impl State {
     /// Returns the leader's next proposal: a plan, the state of the drain, or the start of a step.
     fn decision(&self) -> Option<Kind> {
         let (fleet, node, now, seen) = (&self.fleet, self.node(), self.time(), self.observed());
-        let due = fleet.due_changes([NODE], now).pop();
+        let due = due_changes(&fleet, [NODE], now).pop();
         let whole = self.observed_within(&RepairScope::Node);
         if let Some(kind) =
             due.or_else(|| self.record()).or_else(|| conclude(fleet, node, &whole, "free", now))
         {
             return Some(kind);
         }
-        let Decision::Act { step, clearance } = fleet.gate(now).decide(node, Some(&seen)) else {
+        let Decision::Act { step, clearance } = decide(&mut fleet.gate(now), node, Some(&seen))
+        else {
             return None;
         };
         let operation = node.operation()?;
@@ -321,7 +325,7 @@ impl State {
         let command = self.fleet.commands_for_agent(NODE).next().cloned();
         let can_poll = matches!(self.agent, Agent::Idle) && !self.node().is_lost();
         let Some(command) = command.filter(|_| can_poll) else { return false };
-        let permit = match self.fleet.command_permit(&command, self.time()) {
+        let permit = match command_permit(&self.fleet, &command, self.time()) {
             Some(CommandPermit::EndsWork) => Some(Permit::EndsWork),
             Some(CommandPermit::IfIdle { may_be_blind, .. }) => {
                 Some(Permit::IfIdle { may_be_blind })

@@ -9,11 +9,11 @@ use navarch_proto::{
 
 use crate::{
     access::model::{JoinTerms, Token},
-    compat::{self, feature::Feature},
     event::{Context, EventKind},
     instance::apply::matching,
     node::model::{Node, POOL_LABEL},
     outcome::Refusal,
+    replay::{self, feature::Feature},
     state::FleetState,
     wording::wording,
 };
@@ -36,7 +36,7 @@ pub(crate) fn check(
         // A node whose secret was reset, for example after a disk replacement, may join again.
         let is_reset = match state.supports(Feature::Readmission) {
             true => state.readmits(&token, node, request),
-            false => compat::nodes::readmits(&terms, node, id),
+            false => replay::nodes::readmits(&terms, node, id),
         };
         return if is_retry || is_reset {
             Ok(())

@@ -3,10 +3,10 @@ use std::sync::Arc;
 use navarch_proto::fleet::{Accepted, ForgetNodeSecret, RenewNodeSecret};
 
 use crate::{
-    compat::feature::Feature,
     event::{Context, Event, EventKind, Subject},
     outcome::Refusal,
     proposal::shared,
+    replay::feature::Feature,
     state::FleetState,
     wording::wording,
 };

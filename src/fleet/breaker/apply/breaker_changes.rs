@@ -4,12 +4,12 @@ use navarch_proto::fleet;
 
 use crate::{
     breaker::model::{Breaker, BreakerKey, BreakerScope},
-    compat::feature::Feature,
     event::Subject,
     instance::model::Instance,
     limits::MAX_BREAKER_NAME_BYTES,
     node::model::Node,
     outcome::Refusal,
+    replay::feature::Feature,
     state::FleetState,
     time::LogTime,
     wording::wording,

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use navarch_proto::fleet::{FleetSpec, NotifierSpec, PoolSpec, ProviderSpec};
 
 use crate::{
-    compat::feature::Feature, config::queries::find_pool, instance::model::Instance,
-    outcome::Refusal, state::FleetState, time::LogTime, wording::wording,
+    config::queries::find_pool, instance::model::Instance, outcome::Refusal,
+    replay::feature::Feature, state::FleetState, time::LogTime, wording::wording,
 };
 
 /// Adds the omitted pools and providers that still have machines to `spec`, marked as retiring.

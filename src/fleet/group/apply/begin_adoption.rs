@@ -1,13 +1,13 @@
 use navarch_proto::fleet::{Accepted, BeginAdoption};
 
 use crate::{
-    compat::feature::Feature,
     event::{Context, Event, EventKind, Subject},
     group::adoption::Adoption,
     ids::check_text,
     incident::apply::follow,
     operation::apply::{requests, stale_drains},
     outcome::Refusal,
+    replay::feature::Feature,
     rollout::apply::rollouts,
     state::FleetState,
     wording::wording,

@@ -1,11 +1,11 @@
 use navarch_proto::fleet::Accepted;
 
 use crate::{
-    compat::feature::Feature,
     event::{Context, Event, EventKind, Subject},
     ids::InstanceId,
     instance::state::InstanceState,
     outcome::Refusal,
+    replay::feature::Feature,
     state::FleetState,
     wording::wording,
 };

@@ -1,9 +1,9 @@
 use navarch_proto::fleet::{Accepted, SetLevel};
 
 use crate::{
-    compat,
     event::{Context, Event, EventKind, Subject},
     outcome::Refusal,
+    replay,
     state::FleetState,
     wording::wording,
 };
@@ -27,6 +27,6 @@ pub(crate) fn apply(
         .change("level", state.level, level);
     context.emit(event);
     state.level = level;
-    compat::upgrade::enter_level(state, context, level);
+    replay::upgrade::enter_level(state, context, level);
     Ok(Accepted::default())
 }

@@ -3,9 +3,8 @@ use std::{collections::BTreeMap, sync::Arc};
 use navarch_proto::fleet::{Accepted, ClearRuleVerdicts};
 
 use crate::{
-    compat, event::Context, ids::PoolName, limits::MAX_CLEARED, node::model::Node,
-    operation::apply::holds, outcome::Refusal, proposal::shared, state::FleetState,
-    wording::wording,
+    event::Context, ids::PoolName, limits::MAX_CLEARED, node::model::Node, operation::apply::holds,
+    outcome::Refusal, proposal::shared, replay, state::FleetState, wording::wording,
 };
 
 /// Maximum rules listed in a rejection message.
@@ -36,7 +35,7 @@ pub(crate) fn apply(
     for node in &decided {
         match state.has_operations() {
             true => holds::clear_rule(state, context, node, &proposal.rule, &proposal.reason),
-            false => compat::verdicts::clear(state, context, node, proposal),
+            false => replay::verdicts::clear(state, context, node, proposal),
         }
     }
     Ok(Accepted { count: decided.len() as u64, ..Accepted::default() })

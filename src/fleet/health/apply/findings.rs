@@ -7,13 +7,13 @@ use navarch_proto::{
 
 use super::reports::{finding, follow_conditions, merge, with_past};
 use crate::{
-    compat::feature::Feature,
     event::Context,
     health::condition::{Condition, ConditionClass, ConditionSource, WRONG_VALUES_RULE},
     node::model::Node,
     operation::{apply::lifecycle::edit, model::Operation, repair_action::RepairAction},
     outcome::Refusal,
     proposal::shared,
+    replay::feature::Feature,
     scheduler::readiness::SCHEDULER_RULE,
     state::FleetState,
     time::LogTime,

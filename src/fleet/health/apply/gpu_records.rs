@@ -5,7 +5,6 @@ use std::sync::Arc;
 use navarch_proto::api::{GpuIncidentKind, HealthEventType};
 
 use crate::{
-    compat::feature::Feature,
     event::Context,
     health::{gpu_record::GpuIncident, node_history::RememberedEvent},
     ids::NodeId,
@@ -18,6 +17,7 @@ use crate::{
         repair_action::RepairAction,
         repairs::{gpu_at, repaired_gpu},
     },
+    replay::feature::Feature,
     state::FleetState,
     text::stored,
     time::LogTime,

@@ -5,10 +5,10 @@ use navarch_proto::api::DecidingEvent;
 
 use super::reports;
 use crate::{
-    compat::{self, feature::Feature},
     event::Context,
     ids::NodeId,
     node::model::Node,
+    replay::{self, feature::Feature},
     state::FleetState,
 };
 
@@ -44,7 +44,7 @@ pub(super) fn latch(
     event: Option<&DecidingEvent>,
 ) {
     if !state.has_operations() {
-        return compat::verdicts::latch_found(state, context, node, rule, reason, event);
+        return replay::verdicts::latch_found(state, context, node, rule, reason, event);
     }
     reports::record_at_registration(state, context, node, rule, Some((reason, event)));
 }

@@ -10,7 +10,6 @@ use navarch_proto::{
 
 use super::{gpu_records, missing_gpus};
 use crate::{
-    compat::feature::Feature,
     event::Context,
     health::quarantined_gpu::{Quarantine, QuarantinedGpu},
     ids::NodeId,
@@ -22,6 +21,7 @@ use crate::{
     limits::{MAX_GIVEN_UP_GPUS, MAX_REASON_BYTES, RETAIN_GIVEN_UP_GPUS_MS},
     node::model::Node,
     operation::repair_action::RepairAction,
+    replay::feature::Feature,
     state::FleetState,
     text::stored,
     time::LogTime,

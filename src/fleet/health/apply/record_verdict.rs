@@ -5,8 +5,8 @@ use navarch_proto::{
 
 use super::{gpu_records, reports, rule_notices};
 use crate::{
-    compat, event::Context, health::node_history::RememberedEvent, ids::check_text,
-    limits::MAX_REPORTED_EVENTS, node::model::Node, outcome::Refusal, proposal::shared,
+    event::Context, health::node_history::RememberedEvent, ids::check_text,
+    limits::MAX_REPORTED_EVENTS, node::model::Node, outcome::Refusal, proposal::shared, replay,
     state::FleetState, time::LogTime, wording::wording,
 };
 
@@ -37,7 +37,7 @@ pub(crate) fn apply(
     }
     match state.has_operations() {
         true => reports::record(proposal, state, context, &node),
-        false => compat::verdicts::latch(proposal, state, context, &node),
+        false => replay::verdicts::latch(proposal, state, context, &node),
     }
     rule_notices::make(state, context, &node, &proposal.remarks);
     Ok(shared::accepted_node(state, node.id.as_str()))

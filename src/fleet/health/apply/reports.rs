@@ -9,7 +9,6 @@ use navarch_proto::{
 use navarch_util::truncated;
 
 use crate::{
-    compat::{self, feature::Feature},
     event::{Context, Event, EventKind, Subject},
     health::{
         condition::{Condition, ConditionClass, ConditionSource},
@@ -24,6 +23,7 @@ use crate::{
         model::{Operation, Step},
         repair_action::RepairAction,
     },
+    replay::{self, feature::Feature},
     state::FleetState,
     text::stored,
     time::LogTime,
@@ -175,7 +175,7 @@ fn conclude(state: &mut FleetState, context: &mut Context<'_>, before: &Node) {
     {
         if fault.source != ConditionSource::Scheduler && !state.supports(Feature::Incidents) {
             let event = fault.event.as_deref();
-            compat::histories::record_verdict(state, context, &node, event, &fault.message);
+            replay::histories::record_verdict(state, context, &node, event, &fault.message);
         }
         launch_failures::record_node(state, context, &node, &fault.message);
     }
@@ -194,7 +194,7 @@ fn observations(proposal: &RecordVerdict) -> Vec<Observation> {
     if !proposal.observations.is_empty() || status < HealthStatus::Degraded {
         return proposal.observations.clone();
     }
-    compat::observations::of_verdict(proposal, status)
+    replay::observations::of_verdict(proposal, status)
 }
 
 pub(super) fn finding(

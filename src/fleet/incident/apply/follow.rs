@@ -11,7 +11,6 @@ use navarch_proto::{
 
 use super::{details, phases, repairs};
 use crate::{
-    compat::feature::Feature,
     ids::NodeNumber,
     incident::{
         ledger::{Account, Entry},
@@ -21,6 +20,7 @@ use crate::{
     },
     limits::{MAX_DAILY_INCIDENTS, MAX_NODE_INCIDENTS},
     node::model::Node,
+    replay::feature::Feature,
     scheduler::readiness::SCHEDULER_RULE,
     state::FleetState,
     time::{DAY_MS, LogTime},

@@ -7,7 +7,6 @@ use navarch_proto::{
 use navarch_util::truncated;
 
 use crate::{
-    compat::feature::Feature,
     event::{Context, Event, EventKind, Subject},
     ids::{PoolName, check_text},
     incident::model::IncidentId,
@@ -15,6 +14,7 @@ use crate::{
         MAX_EVENT_MESSAGE_BYTES, MAX_ID_BYTES, MAX_INCIDENT_NOTES, MAX_REASON_BYTES, MAX_REFRESHED,
     },
     outcome::Refusal,
+    replay::feature::Feature,
     state::FleetState,
 };
 

@@ -4,7 +4,6 @@ use navarch_proto::fleet::{Accepted, AdoptMachine, RecordPurchase, ScalePool};
 
 use super::{adoption_check, instances, matching, record_purchase, relaunches};
 use crate::{
-    compat::feature::Feature,
     event::{Context, Event, EventKind, Subject},
     ids::{InstanceId, ProviderRef},
     instance::{model::Instance, state::InstanceState},
@@ -12,6 +11,7 @@ use crate::{
     outcome::Refusal,
     pool::{apply::scale_pool, cooldown::Cooldown, model::Pool},
     proposal::shared,
+    replay::feature::Feature,
     state::FleetState,
     text::stored,
     time::{LogTime, ms_or_zero},

@@ -4,12 +4,12 @@
 use navarch_proto::fleet::{AdoptMachine, Rejection};
 
 use crate::{
-    compat::{self, feature::Feature},
     health::apply::quarantined_gpus,
     node::scheduling_state::SchedulingState,
     outcome::Refusal,
     pool::{apply::set_pool_target::check_target, model::Pool},
     proposal::shared,
+    replay::{self, feature::Feature},
     state::FleetState,
 };
 
@@ -29,7 +29,7 @@ impl FleetState {
 /// Validates an operator's adoption of a machine, and returns the pool's new target size.
 pub(super) fn target(state: &FleetState, proposal: &AdoptMachine) -> Result<u32, Refusal> {
     if !state.supports(Feature::Adoption) && state.adoption.is_none() {
-        return Err(compat::instances::adoption_refusal(state));
+        return Err(replay::instances::adoption_refusal(state));
     }
     if let Some(reason) = state.superseded() {
         return Err(Refusal::precondition(reason));

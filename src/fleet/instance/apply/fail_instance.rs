@@ -6,7 +6,6 @@ use navarch_proto::fleet::{Accepted, FailInstance, FailureKind};
 use super::{instances, launch_failures, matching, relaunches};
 use crate::{
     breaker::apply::breaker_changes,
-    compat::{self, feature::Feature},
     event::{Context, Event, EventKind, Subject},
     health::apply::quarantined_gpus,
     instance::{
@@ -18,6 +17,7 @@ use crate::{
     outcome::Refusal,
     proposal::shared,
     provider::model::Backoff,
+    replay::{self, feature::Feature},
     state::FleetState,
     text::stored,
     time::HOUR_MS,
@@ -197,7 +197,7 @@ pub(crate) fn open_backoff(
     let after = Backoff::after(before, kind == FailureKind::BadGpu, context.now);
     let offering = match state.supports(Feature::Markets) {
         true => key.to_string(),
-        false => compat::instances::describe_offering(instance),
+        false => replay::instances::describe_offering(instance),
     };
     let event =
         Event::new(EventKind::CapacityBackoff, Subject::Provider(instance.provider.as_str()))

@@ -5,7 +5,6 @@ use std::sync::Arc;
 use navarch_proto::fleet::{FleetSpec, PoolSpec};
 
 use crate::{
-    compat::feature::Feature,
     config::queries::find_pool,
     event::{Context, Event, EventKind, Subject},
     instance::{launch_failures::LaunchFailures, model::Instance},
@@ -13,6 +12,7 @@ use crate::{
     node::model::Node,
     outcome::Refusal,
     pool::model::Pool,
+    replay::feature::Feature,
     state::FleetState,
     text::stored,
     time::LogTime,

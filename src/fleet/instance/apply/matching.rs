@@ -5,7 +5,6 @@ use std::sync::Arc;
 use navarch_proto::api::RegisterNodeRequest;
 
 use crate::{
-    compat::{self, feature::Feature},
     event::{Context, Event, EventKind, Subject},
     health::apply::{missing_gpus, quarantined_gpus},
     ids::{NodeId, PoolName},
@@ -17,6 +16,7 @@ use crate::{
     node::model::{INSTANCE_LABEL, Node, POOL_LABEL},
     operation::apply::lifecycle,
     pool::apply::spares,
+    replay::{self, feature::Feature},
     scheduler::apply::record_scheduler_nodes,
     state::FleetState,
     text::stored,
@@ -201,7 +201,7 @@ fn await_preflight(state: &mut FleetState, context: &mut Context<'_>, node_id: &
         state.nodes.update(node_id.as_str(), |record| record.awaits_preflight = true);
         return lifecycle::settle(state, context, node_id.as_str());
     }
-    compat::cordon_node::for_preflight(state, context, &node, &name);
+    replay::cordon_node::for_preflight(state, context, &node, &name);
 }
 
 /// Unlinks a node from its instance, if any. The node returns to the pool in its label.

@@ -4,7 +4,6 @@ use navarch_proto::fleet::{Accepted, RecordOrphan, Witness};
 
 use super::{instances, matching};
 use crate::{
-    compat::feature::Feature,
     event::{Context, Event, EventKind, Subject},
     ids::{InstanceId, PoolName, ProviderRef},
     instance::{model::Instance, state::InstanceState},
@@ -12,6 +11,7 @@ use crate::{
     node::model::Node,
     outcome::Refusal,
     proposal::shared,
+    replay::feature::Feature,
     scheduler::apply::jobs,
     state::FleetState,
     text::stored,

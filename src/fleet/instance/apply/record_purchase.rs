@@ -5,7 +5,6 @@ use navarch_proto::fleet::{Accepted, RecordPurchase};
 
 use super::{instances, matching, record_orphan};
 use crate::{
-    compat::feature::Feature,
     event::{Context, Event, EventKind, Subject},
     ids::{ProviderRef, check_text},
     instance::{
@@ -15,6 +14,7 @@ use crate::{
     limits::MAX_REASON_BYTES,
     outcome::Refusal,
     proposal::shared,
+    replay::feature::Feature,
     state::FleetState,
     text::stored,
     time::LogTime,

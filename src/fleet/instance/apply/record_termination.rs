@@ -2,13 +2,13 @@ use navarch_proto::fleet::{Accepted, RecordTermination};
 
 use super::instances;
 use crate::{
-    compat::feature::Feature,
     event::{Context, Event, EventKind, Subject},
     instance::state::InstanceStep,
     limits::MAX_REASON_BYTES,
     node::apply::scheduling,
     outcome::Refusal,
     proposal::shared,
+    replay::feature::Feature,
     state::FleetState,
     text::stored,
     wording::wording,

@@ -4,10 +4,10 @@
 use std::sync::Arc;
 
 use crate::{
-    compat::feature::Feature,
     instance::{launches::repurchases_per_hour, model::Instance},
     outcome::Refusal,
     pool::model::Pool,
+    replay::feature::Feature,
     state::FleetState,
     time::LogTime,
     wording::wording,

@@ -1,7 +1,6 @@
 use navarch_proto::fleet::{Accepted, FailureKind, WithdrawTermination};
 
 use crate::{
-    compat::feature::Feature,
     event::{Context, Event, EventKind, Subject},
     instance::{model::Instance, state::InstanceState},
     limits::MAX_REASON_BYTES,
@@ -12,6 +11,7 @@ use crate::{
     },
     outcome::Refusal,
     proposal::shared,
+    replay::feature::Feature,
     state::FleetState,
     text::stored,
 };

@@ -2,13 +2,13 @@
 
 use super::command_records::command_event;
 use crate::{
-    compat::feature::Feature,
     event::{Context, EventKind},
     health::apply::gpu_records,
     ids::CommandId,
     limits::{MAX_OUTPUT_BYTES, MAX_REASON_BYTES},
     node::command::CommandState,
     operation::apply::results::CommandEnd,
+    replay::feature::Feature,
     state::FleetState,
     text::stored,
     wording::wording,

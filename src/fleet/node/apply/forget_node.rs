@@ -1,7 +1,6 @@
 use navarch_proto::fleet::{Accepted, ForgetNode, RemoveNodes};
 
 use crate::{
-    compat::feature::Feature,
     event::{Context, Event, EventKind, Subject},
     incident::apply::follow,
     limits::MAX_REFRESHED,
@@ -9,6 +8,7 @@ use crate::{
     operation::apply::hand_overs,
     outcome::Refusal,
     proposal::shared,
+    replay::feature::Feature,
     state::FleetState,
     wording::wording,
 };

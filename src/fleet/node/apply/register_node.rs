@@ -8,7 +8,6 @@ use navarch_util::truncated;
 
 use crate::{
     access::apply::join_token,
-    compat::feature::Feature,
     event::{Context, Event, EventKind, Subject},
     health::{
         apply::{gpu_records, missing_gpus},
@@ -30,6 +29,7 @@ use crate::{
     },
     outcome::Refusal,
     proposal::shared,
+    replay::feature::Feature,
     state::FleetState,
     time::LogTime,
     topology::{

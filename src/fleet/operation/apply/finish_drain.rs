@@ -2,11 +2,11 @@ use navarch_proto::fleet::{Accepted, FinishDrain};
 
 use super::stale_drains;
 use crate::{
-    compat::feature::Feature,
     event::{Context, EventKind},
     node::{apply::scheduling, scheduling_state::SchedulingStep},
     outcome::Refusal,
     proposal::shared,
+    replay::feature::Feature,
     state::FleetState,
 };
 

@@ -7,7 +7,6 @@ use super::{
     operations, results,
 };
 use crate::{
-    compat::feature::Feature,
     event::Context,
     health::condition::{Condition, ConditionSource},
     instance::apply::fail_instance,
@@ -20,6 +19,7 @@ use crate::{
         repair_action::RepairAction,
     },
     outcome::Refusal,
+    replay::feature::Feature,
     scheduler::apply::jobs,
     state::FleetState,
 };

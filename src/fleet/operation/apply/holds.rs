@@ -10,7 +10,6 @@ use super::{
     operations, results, stale_drains,
 };
 use crate::{
-    compat::feature::Feature,
     event::{Context, EventKind},
     health::condition::{Condition, ConditionClass, ConditionSource},
     node::{
@@ -25,6 +24,7 @@ use crate::{
     },
     outcome::Refusal,
     proposal::shared,
+    replay::feature::Feature,
     rollout::apply::rollout_turns,
     state::FleetState,
     time::LogTime,

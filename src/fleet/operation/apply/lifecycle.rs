@@ -5,7 +5,6 @@ use std::{mem::discriminant, sync::Arc};
 
 use super::{holds, operations, results};
 use crate::{
-    compat::feature::Feature,
     event::{Context, Event, EventKind, Subject},
     health::model::verdict_word,
     instance::apply::keep_instance,
@@ -18,8 +17,10 @@ use crate::{
         transition::Transition,
     },
     pool::{apply::spares, mode::Mode},
+    replay::{feature::Feature, planner::next_transition},
     state::FleetState,
     text::stored,
+    time::LogTime,
 };
 
 /// Maximum lifecycle changes of one node per log entry. The longest real sequence has six.
@@ -104,22 +105,23 @@ pub(crate) fn settle_from(
     mut note: Note,
 ) {
     if !state.supports(Feature::LeaderPlans) {
-        follow_rules(state, context, before.id.as_str(), &mut note);
+        follow_rules(state, context, before.id.as_str(), &mut note, next_transition);
     }
     conclude_change(state, context, before, note);
 }
 
-/// Performs the transitions that are due for a node, and returns them.
+/// Performs the transitions that `next` finds for a node, and returns them.
 pub(crate) fn follow_rules(
     state: &mut FleetState,
     context: &mut Context<'_>,
     id: &str,
     note: &mut Note,
+    next: impl Fn(&FleetState, &Node, LogTime) -> Option<Transition>,
 ) -> Vec<Transition> {
     let mut done = Vec::new();
     while done.len() < MAX_TRANSITIONS
         && let Some(node) = state.nodes.get(id)
-        && let Some(transition) = state.next_transition(node, context.now)
+        && let Some(transition) = next(state, node, context.now)
     {
         done.push(transition.clone());
         perform(state, context, id, transition, note);

@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use super::lifecycle::{edit, edit_operation};
 use crate::{
-    compat::{self, feature::Feature},
     event::{Context, Event, EventKind, Subject},
     limits::{MAX_FINISHED_OPERATIONS, MAX_REASON_BYTES},
     node::{apply::commands, model::Node},
@@ -13,6 +12,7 @@ use crate::{
         model::{Cause, Operation, OperationId, OperationState, Step},
         need::Need,
     },
+    replay::{self, feature::Feature},
     rollout::apply::rollout_turns,
     scheduler::{apply::jobs, occupancy::removal::JobRule},
     state::FleetState,
@@ -60,7 +60,7 @@ pub(super) fn begin(
         _ if state.supports(Feature::Occupancy) && JobRule::Ownership.is_enforced() => {
             Some(DrainRequest::until(None))
         }
-        _ => Some(compat::deadlines::inherited(state, node, earlier, need.cause, now)),
+        _ => Some(replay::deadlines::inherited(state, node, earlier, need.cause, now)),
     });
     let operation = Operation {
         id,

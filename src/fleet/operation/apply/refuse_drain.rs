@@ -2,11 +2,11 @@ use navarch_proto::fleet::{Accepted, RefuseDrain};
 
 use super::holds;
 use crate::{
-    compat,
     event::Context,
     node::{apply::scheduling, scheduling_state::SchedulingStep},
     outcome::Refusal,
     proposal::shared,
+    replay,
     state::FleetState,
 };
 
@@ -22,7 +22,7 @@ pub(crate) fn apply(
     let next = scheduling::next_administrative(&node, SchedulingStep::RefuseDrain, state.level())?;
     match state.has_operations() {
         true => holds::refuse_drain(proposal, state, context, &node),
-        false => compat::drain_node::refuse(proposal, state, context, &node, next),
+        false => replay::drain_node::refuse(proposal, state, context, &node, next),
     }
     Ok(shared::accepted_node(state, node.id.as_str()))
 }

@@ -12,7 +12,6 @@ use super::{
 };
 use crate::{
     check::apply::sweeps,
-    compat::feature::Feature,
     event::{Context, EventKind},
     limits::{MAX_REASON_BYTES, MAX_REFRESHED},
     node::model::Node,
@@ -25,6 +24,7 @@ use crate::{
     },
     outcome::Refusal,
     proposal::shared,
+    replay::feature::Feature,
     rollout::apply::rollout_turns,
     state::FleetState,
     text::stored,

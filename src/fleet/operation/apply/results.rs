@@ -11,7 +11,6 @@ use super::{
     step_commands::has_given_up_early,
 };
 use crate::{
-    compat::feature::Feature,
     event::{Context, EventKind},
     health::{
         apply::gpu_records,
@@ -30,6 +29,7 @@ use crate::{
         repair_action::RepairAction,
         repairs::gpu_of,
     },
+    replay::feature::Feature,
     scheduler::apply::{jobs, record_scheduler_nodes},
     state::FleetState,
     text::stored,

@@ -4,7 +4,6 @@ use navarch_proto::fleet::{Accepted, ReopenDrain};
 
 use super::lifecycle::{Note, edit, settle_from};
 use crate::{
-    compat::feature::Feature,
     event::{Context, EventKind},
     node::{
         apply::scheduling,
@@ -14,6 +13,7 @@ use crate::{
     operation::model::Step,
     outcome::Refusal,
     proposal::shared,
+    replay::feature::Feature,
     state::FleetState,
 };
 

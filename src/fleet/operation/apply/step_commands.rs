@@ -7,17 +7,17 @@ use navarch_proto::{
 
 use super::lifecycle::edit_operation;
 use crate::{
-    compat::{self, feature::Feature},
     event::Context,
     ids::CommandId,
     node::{apply::queue_command, command::NodeCommand, model::Node},
     operation::{
-        command_permit::AT_DEADLINE,
         gate::Permit,
         model::{Operation, Step},
+        repairs::AT_DEADLINE,
         restarts::BY_PROVIDER,
     },
     outcome::Refusal,
+    replay::{self, feature::Feature},
     rollout::turn::AWAIT_IDLE,
     scheduler::occupancy::scope::GPU_PARAMETER,
     state::FleetState,
@@ -114,7 +114,7 @@ fn details(state: &FleetState, node: &Node, step: Step, witness: Witness, now: L
     // the node is assumed to be still drained. An attempt that only waited does not count.
     let has_run = |one: &Operation| match state.supports(Feature::TypedReasons) {
         true => one.has_tried_repair() || one.program_started,
-        false => one.has_tried_repair() || compat::messages::program_started(one),
+        false => one.has_tried_repair() || replay::messages::program_started(one),
     };
     let member = rollout.and_then(|rollout| rollout.member(node.id.as_str()));
     let is_drained = state.has_workload_system(node)

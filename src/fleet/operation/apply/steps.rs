@@ -13,7 +13,6 @@ use super::{
     step_commands::send,
 };
 use crate::{
-    compat::{self, feature::Feature},
     event::{Context, EventKind},
     health::{
         apply::quarantined_gpus,
@@ -35,6 +34,7 @@ use crate::{
     },
     outcome::Refusal,
     proposal::shared,
+    replay::{self, feature::Feature},
     scheduler::{
         apply::jobs,
         occupancy::{removal::JobRule, witnesses::FRESH_MS},
@@ -162,7 +162,7 @@ fn current<'a>(
             proposal.node_revision == node.revision.0 || !JobRule::Revision.is_enforced()
         }
         true => true,
-        false => state.next_transition(node, context.now).is_none(),
+        false => replay::planner::next_transition(state, node, context.now).is_none(),
     };
     current.filter(|_| is_planned).ok_or_else(|| {
         Refusal::stale(format!(
@@ -297,7 +297,7 @@ fn terminate(
 fn preflight_name<'a>(state: &'a FleetState, node: &Node, check: &'a Operation) -> Option<&'a str> {
     match state.supports(Feature::TypedReasons) {
         true => Some(&*check.preflight_check).filter(|name| !name.is_empty()),
-        false => compat::messages::preflight_check(state, node, check),
+        false => replay::messages::preflight_check(state, node, check),
     }
 }
 
@@ -307,7 +307,7 @@ pub(crate) fn is_proven_check(state: &FleetState, node: &Node, check: &Operation
     let name = preflight_name(state, node, check);
     let is_same = |one: &Operation| match state.supports(Feature::TypedReasons) {
         true => name == Some(&*one.preflight_check),
-        false => compat::messages::is_same_check(one, check),
+        false => replay::messages::is_same_check(one, check),
     };
     let has_passed = |one: &Arc<Operation>| {
         one.has_done(Step::Preflight) && one.pool == node.pool && is_same(one)

@@ -17,10 +17,10 @@ use super::{
     need::Need,
 };
 use crate::{
-    compat::feature::Feature,
     ids::{NodeId, PoolName},
     instance::{model::Instance, state::InstanceState},
     node::model::Node,
+    replay::feature::Feature,
     rollout::{
         id::RolloutId,
         load::RolloutLoad,
@@ -210,16 +210,18 @@ impl FleetState {
 }
 
 impl<'a> Gate<'a> {
-    pub(crate) fn fleet(&self) -> &'a FleetState {
+    /// Returns the state that the gate evaluates.
+    pub fn fleet(&self) -> &'a FleetState {
         self.fleet
     }
 
-    pub(crate) fn now(&self) -> LogTime {
+    /// Returns the time at which the gate evaluates the rules.
+    pub fn now(&self) -> LogTime {
         self.now
     }
 
     /// Returns whether so much of the node's pool is faulty that a common cause is likely.
-    pub(crate) fn is_part_of_mass_fault(&mut self, node: &Node) -> bool {
+    pub fn is_part_of_mass_fault(&mut self, node: &Node) -> bool {
         let usage = self.usage_of(node).copied();
         self.fleet.with_repair(node, usage, self.now, |request| request.mass_fault().is_some())
     }
@@ -234,7 +236,7 @@ impl<'a> Gate<'a> {
     }
 
     /// Checks the leader's version of all rules, except the one about the node's work.
-    pub(super) fn check_apart_from_work(
+    pub fn check_apart_from_work(
         &mut self,
         node: &Node,
         step: Step,
@@ -301,9 +303,7 @@ impl<'a> Gate<'a> {
                 Err(Denial { rule: GateRule::Needed, reason, until: None })
             }
             // The node's work is not checked here: the call also needs a `Clearance`.
-            Some(node) if step != Step::Terminate && self.fleet.supports(Feature::Operations) => {
-                self.check(node, step, Witness::Idle)
-            }
+            Some(node) if step != Step::Terminate => self.check(node, step, Witness::Idle),
             _ => Ok(Permit(())),
         }
     }

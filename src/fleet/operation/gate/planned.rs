@@ -4,9 +4,9 @@ use navarch_proto::fleet::Witness;
 
 use super::{Denial, Gate, GateRule, Planned, Request, Strictness, rules};
 use crate::{
-    compat::feature::Feature,
     node::model::Node,
     operation::model::{Operation, Step},
+    replay::feature::Feature,
     rollout::{
         load::RolloutLoad,
         model::{MemberState, Rollout, RolloutState},

@@ -5,11 +5,11 @@ use navarch_proto::fleet::Witness;
 use super::{Denial, GateRule, Request};
 use crate::{
     breaker::model::BreakerKey,
-    compat::{self, feature::Feature},
     health::condition::Condition,
     operation::model::{Cause, Step},
     pause::model::Pause,
     pool::mode::{Mode, Restriction},
+    replay::{self, feature::Feature},
     time::LogTime,
 };
 
@@ -266,7 +266,7 @@ impl Request<'_> {
     fn not_drained(&self) -> Option<Objection> {
         let is_drained = match self.fleet.supports(Feature::Occupancy) {
             true => self.operation.drain.is_some() && !self.operation.plan.contains(&Step::Drain),
-            false => compat::gate::is_drained(self.node),
+            false => replay::gate::is_drained(self.node),
         };
         let may_work = !is_drained && !self.node.is_lost() && !self.fleet.is_unused(self.node);
         objection(self.step.ends_work() && may_work, "the node is not drained")
@@ -295,7 +295,7 @@ impl Request<'_> {
                 "the scheduler has not confirmed that the node has no work",
             ),
             _ if self.step.ends_work() => objection(
-                compat::gate::waits_for_work(self.node, self.operation, self.witness, self.now),
+                replay::gate::waits_for_work(self.node, self.operation, self.witness, self.now),
                 "the scheduler reports work on the node",
             ),
             _ => None,

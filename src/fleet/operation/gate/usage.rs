@@ -146,7 +146,7 @@ impl FleetState {
 
     /// Returns whether an operation has disrupted its node or launched a machine. Its remaining
     /// steps are then exempt from the disruption budget.
-    pub(crate) fn has_begun(&self, node: &Node, operation: &Operation) -> bool {
+    pub fn has_begun(&self, node: &Node, operation: &Operation) -> bool {
         operation.is_disrupting()
             || operation.has_tried_repair()
             || self.instance_of(node).is_some_and(|instance| instance.is_being_replaced())

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use navarch_proto::fleet::{Accepted, ActivateSpare, ReserveSpare};
 
 use crate::{
-    compat::feature::Feature,
     event::{Context, Event, EventKind, Subject},
     ids::PoolName,
     instance::model::Instance,
@@ -15,6 +14,7 @@ use crate::{
     outcome::Refusal,
     pool::model::Pool,
     proposal::shared,
+    replay::feature::Feature,
     state::FleetState,
     wording::wording,
 };

@@ -7,13 +7,13 @@ use navarch_proto::{
 use navarch_util::truncated;
 
 use crate::{
-    compat::feature::Feature,
     event::{Context, Event, EventKind, Subject},
     limits::{MAX_ID_BYTES, MAX_JOBS_PER_ENTRY, MAX_REASON_BYTES},
     node::{apply::register_node, model::Node},
     operation::apply::lifecycle::{edit, settle},
     outcome::Refusal,
     proposal::shared,
+    replay::feature::Feature,
     scheduler::occupancy::jobs::describe_outcome,
     state::FleetState,
 };

@@ -4,13 +4,13 @@ use navarch_proto::fleet::{Accepted, FleetSpec, NotReady, RecordSchedulerNodes};
 
 use super::driver_upgrades;
 use crate::{
-    compat::feature::Feature,
     event::{Context, Event, EventKind, Subject},
     health::apply::findings,
     node::model::Node,
     operation::apply::holds,
     outcome::Refusal,
     pool::apply::spares,
+    replay::feature::Feature,
     scheduler::{model::SchedulerStatus, readiness::scales_by_demand},
     state::FleetState,
 };

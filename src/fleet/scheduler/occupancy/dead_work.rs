@@ -8,14 +8,12 @@ use navarch_proto::{
     timestamp::to_unix_ms,
 };
 
-use super::permission::Permission;
 use crate::{
-    compat::feature::Feature,
     health::condition::Condition,
     node::model::Node,
-    operation::{gate::Gate, hold::DrainRequest, model::Step, repair_action::RepairAction},
+    operation::{hold::DrainRequest, model::Step, repair_action::RepairAction},
+    replay::feature::Feature,
     state::FleetState,
-    text::some_of,
     time::LogTime,
 };
 
@@ -135,7 +133,7 @@ impl FleetState {
     }
 
     /// Returns the countdown for dead work that the node should have now.
-    pub(crate) fn counted_dead_work(&self, node: &Node, now: LogTime) -> DrainRequest {
+    pub fn counted_dead_work(&self, node: &Node, now: LogTime) -> DrainRequest {
         match self.fatal_limit_ms(node) {
             None => DrainRequest::until(None),
             limit_ms => {
@@ -146,7 +144,7 @@ impl FleetState {
     }
 
     /// Returns when the node's dead work may be ended.
-    pub(crate) fn dead_work_deadline(&self, node: &Node, now: LogTime) -> Option<LogTime> {
+    pub fn dead_work_deadline(&self, node: &Node, now: LogTime) -> Option<LogTime> {
         let stored = node.lifecycle().dead_work;
         stored.running_deadline().filter(|_| stored == self.counted_dead_work(node, now))
     }
@@ -168,20 +166,5 @@ impl FleetState {
             _ => FATAL_DEADLINE_MS,
         };
         applies.then_some(limit_ms)
-    }
-}
-
-impl Gate<'_> {
-    /// Returns the permission to evict the jobs that a fault of the node has stopped. A used-up
-    /// disruption budget does not withhold it, because the node is out of service already.
-    #[doc(hidden)]
-    pub fn dead_work_permission(&mut self, node: &Node) -> Option<Permission> {
-        let deadline = self.fleet().dead_work_deadline(node, self.now())?;
-        let faults = self.fleet().stopping_faults(node).map(|fault| &*fault.message);
-        let reason = match faults.collect::<Vec<_>>()[..] {
-            [only] => format!("a fault has stopped its GPU: {only}"),
-            ref all => format!("one of these faults has stopped its GPU: {}", some_of(all, 3)),
-        };
-        (!self.is_part_of_mass_fault(node)).then(|| Permission::new(deadline, reason))
     }
 }

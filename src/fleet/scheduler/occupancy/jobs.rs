@@ -51,7 +51,8 @@ impl FleetState {
         })
     }
 
-    pub(crate) fn jobs_of(&self, id: OperationId) -> Vec<JobRecord> {
+    /// Returns the records of the jobs that an operation has affected.
+    pub fn jobs_of(&self, id: OperationId) -> Vec<JobRecord> {
         self.jobs.of_operation(&id.to_string()).cloned().collect()
     }
 }

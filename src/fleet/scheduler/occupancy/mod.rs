@@ -1,8 +1,7 @@
 //! Whether a node has work, and whether Navarch may end it.
 //!
 //! The leader asks a node's witnesses: its workload system and its agent. Their answers are never
-//! stored. Every action that can end work needs a `Clearance`, and every eviction of a job that
-//! would otherwise run to its end needs a `Permission`.
+//! stored.
 //!
 //! | module | contents |
 //! |---|---|

@@ -4,10 +4,10 @@ use navarch_proto::{api::GpuProcesses, fleet::NarrowScope};
 
 use super::dead_work::is_link_fault;
 use crate::{
-    compat::feature::Feature,
     health::condition::{Condition, ConditionSource},
     node::model::Node,
     operation::model::{Cause, Operation, Step},
+    replay::feature::Feature,
     state::FleetState,
 };
 

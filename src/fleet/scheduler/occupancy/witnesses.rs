@@ -2,9 +2,9 @@ use navarch_proto::api::{GpuProcess, GpuProcesses, JobRecord};
 
 use super::{jobs::describe_jobs, removal::JobRule};
 use crate::{
-    compat::feature::Feature,
     node::{model::Node, scheduling_state::SchedulingState},
     operation::model::{Cause, Operation, Step},
+    replay::feature::Feature,
     state::FleetState,
     time::LogTime,
 };
@@ -241,7 +241,7 @@ impl FleetState {
 
     /// Returns whether an agent that cannot list GPU processes is no reason to wait: Navarch's own
     /// work may have unloaded the driver, or the machine has never had GPUs that can run work.
-    pub(crate) fn expects_blind_agent(&self, node: &Node) -> bool {
+    pub fn expects_blind_agent(&self, node: &Node) -> bool {
         let is_changed = node.operation().is_some_and(|operation| {
             let member = self.rollout_of(operation).and_then(|one| one.member(node.id.as_str()));
             operation.has_tried_repair() || member.is_some_and(|member| member.is_retry)

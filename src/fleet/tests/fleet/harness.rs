@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use navarch_analysis::due_changes;
 use navarch_fleet::{Applied, ENVELOPE_FORMAT, FleetState, HIGHEST_LEVEL};
 use navarch_proto::{
     api::{GpuInfo, HealthStatus, NodeMetadata, RegisterNodeRequest},
@@ -80,7 +81,7 @@ impl Fleet {
             _ => Vec::new(),
         };
         for plan in
-            self.state.due_changes(changed.iter().map(String::as_str), self.state.log_time())
+            due_changes(&self.state, changed.iter().map(String::as_str), self.state.log_time())
         {
             applied.events.extend(self.apply(plan).events);
         }

@@ -1,8 +1,8 @@
 //! Tests of incidents and of the reliability report.
 
+use navarch_analysis::{incident_text, reliability, suspects};
 use navarch_fleet::{
     FleetState, GPU_PROCESSES_LABEL, HIGHEST_LEVEL, LogTime, REPAIR_LABEL, TOPOLOGY_LABEL,
-    incident_text,
 };
 use navarch_proto::{
     api::{
@@ -103,7 +103,7 @@ fn between(fleet: &Fleet, since_ms: u64, until_ms: u64) -> GetReliabilityRespons
     let [since, until] = [since_ms, until_ms].map(from_unix_ms).map(Some);
     let request =
         GetReliabilityRequest { since, until, target_percent: Some(99.0), ..Default::default() };
-    fleet.state.reliability(&request, LogTime::from_ms(fleet.now_ms)).unwrap()
+    reliability(&fleet.state, &request, LogTime::from_ms(fleet.now_ms)).unwrap()
 }
 
 fn total(fleet: &Fleet) -> ReliabilityRow {
@@ -353,7 +353,7 @@ fn repairs_in_incidents_decide_escalation_repeat_offenders_and_success_rates() {
         fleet.advance(days * DAY);
     }
     assert!(fleet.state.gpu_record("GPU-r-3").is_none(), "the GPU keeps no copy");
-    let suspects = fleet.state.suspects(fleet.state.nodes(), LogTime::from_ms(fleet.now_ms));
+    let suspects = suspects(&fleet.state, fleet.state.nodes(), LogTime::from_ms(fleet.now_ms));
     assert_eq!(suspects[0].repairs, 3);
     let repairs = between(&fleet, START_MS, fleet.now_ms).repairs;
     let outcomes: Vec<_> = repairs
@@ -617,7 +617,8 @@ fn unconfirmed_silence_shows_in_the_headline_and_the_intervals_of_the_report() {
     let request = node_request("own", &[("pool", "racks")]);
     fleet.accept(register(RegisterNodeRequest { provider: String::new(), ..request }, ""));
     fleet.advance(MINUTE);
-    let rows = fleet.state.reliability(&by_provider, LogTime::from_ms(fleet.now_ms)).unwrap().rows;
+    let rows =
+        reliability(&fleet.state, &by_provider, LogTime::from_ms(fleet.now_ms)).unwrap().rows;
     let unnamed = rows.iter().find(|row| row.name.is_empty()).unwrap();
     assert_eq!(incident_text::row_name(unnamed), "not set (pool racks)");
 }

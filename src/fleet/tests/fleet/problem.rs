@@ -2,7 +2,8 @@
 
 #![allow(clippy::disallowed_methods, reason = "a test reads the manual")]
 
-use navarch_fleet::{ProblemKind, Severity, required_level};
+use navarch_analysis::{ProblemKind, Severity};
+use navarch_fleet::required_level;
 use navarch_proto::fleet::{
     ApplyFleetSpec, FleetSpec, NotificationsSpec, Settings, proposal::Kind,
 };

@@ -86,9 +86,11 @@ fn failed_jobs_count_against_a_node_once_per_user_and_day_and_expire_after_28_da
         })
     };
     let suspects = |fleet: &Fleet| {
-        let suspects = fleet
-            .state
-            .suspects(fleet.state.nodes(), navarch_fleet::LogTime::from_ms(fleet.now_ms));
+        let suspects = navarch_analysis::suspects(
+            &fleet.state,
+            fleet.state.nodes(),
+            navarch_fleet::LogTime::from_ms(fleet.now_ms),
+        );
         suspects.into_iter().map(|one| (one.node_id, one.failed_jobs)).collect::<Vec<_>>()
     };
     let first = results(&fleet, &[1, 1, 1, 2]);

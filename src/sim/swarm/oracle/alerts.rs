@@ -3,7 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use navarch_fleet::{Alert, FleetState, Severity};
+use navarch_analysis::Severity;
+use navarch_fleet::{Alert, FleetState};
 
 use super::{Finding, Invariant, REACTION, displays::Displays};
 use crate::swarm::world::{Machine, World};

@@ -3,7 +3,8 @@
 
 use std::cell::OnceCell;
 
-use navarch_fleet::{FleetState, LogTime, Node, NodeState, Problem, Step};
+use navarch_analysis::{Problem, is_listed, list_problems};
+use navarch_fleet::{FleetState, LogTime, Node, NodeState, Step};
 use navarch_store::liveness::Liveness;
 
 use super::{Finding, Invariant, Oracle, queries::may_cordon};
@@ -26,7 +27,7 @@ impl<'a> Displays<'a> {
     }
 
     pub(super) fn problems(&self) -> &[Problem] {
-        self.problems.get_or_init(|| self.fleet.problems(self.now))
+        self.problems.get_or_init(|| list_problems(&self.fleet, self.now))
     }
 
     /// Reports a node that is out of service, unless an operator knows or its wait has a set end.
@@ -53,7 +54,7 @@ impl<'a> Displays<'a> {
                 .is_some_and(|at| world.now < at.as_ms() + 24 * HOUR),
             _ => false,
         };
-        if machine.hold.is_some() || has_end || self.fleet.is_listed(node, self.problems()) {
+        if machine.hold.is_some() || has_end || is_listed(node, self.problems()) {
             return None;
         }
         let Some(operation) = operation else {

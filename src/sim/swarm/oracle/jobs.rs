@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 
+use navarch_analysis::operation_info;
 use navarch_fleet::{Cause, FleetState, LogTime, OperationId};
 use navarch_proto::{api::NodeStatus, timestamp::to_unix_ms};
 
@@ -167,7 +168,7 @@ impl Oracle {
     ) -> Option<Finding> {
         let node = fleet.node(&machine.id).filter(|node| node.status() == NodeStatus::Draining)?;
         let mut gate = fleet.gate(LogTime::from_ms(world.now));
-        let operation = node.operation().map(|one| fleet.operation_info(one, &mut gate));
+        let operation = node.operation().map(|one| operation_info(fleet, one, &mut gate));
         let shown = operation.as_ref().and_then(|one| one.deadline).map(|at| to_unix_ms(&at));
         let drain = machine.hold.and_then(|hold| hold.drain);
         let mut deadlines = shown.into_iter().chain(drain.and_then(|one| one.deadline));

@@ -1,6 +1,7 @@
 //! The invariants about states that must not occur, or must not persist.
 
-use navarch_fleet::{FleetState, Problem, ProblemKind, RolloutState, Step};
+use navarch_analysis::{Problem, ProblemKind};
+use navarch_fleet::{FleetState, RolloutState, Step};
 use navarch_proto::api::NodeStatus;
 
 use super::{

@@ -1,5 +1,6 @@
 //! Tests of what breakers block, and of how the leader and operators open and close them.
 
+use navarch_analysis::{breaker_info, breakers_to_show};
 use navarch_fleet::{
     BreakerKey,
     limits::{LONGEST_OVERRIDE_MS, RETAIN_BREAKERS_MS},
@@ -168,9 +169,9 @@ fn circuit_breaker_override_applies_until_it_expires_or_is_reset() {
     let key = BreakerKey { scope: navarch_fleet::BreakerScope::Zone, name: "cloud/eu/eu-1".into() };
     assert_eq!(fleet.state.breaker(&key).unwrap().resumed(now), Some(now), "timers restart");
     assert!(fleet.state.stopped_by(&node, now.plus_ms(HOUR_MS)).is_some(), "the override expired");
-    let info = fleet.state.breaker_info(&key, now);
+    let info = breaker_info(&fleet.state, &key, now);
     assert_eq!((info.open, info.r#override.as_str(), info.nodes), (false, "closed", 1));
-    assert_eq!(fleet.state.breakers_to_show(now).count(), 1);
+    assert_eq!(breakers_to_show(&fleet.state, now).count(), 1);
     fleet.accept(zone(BreakerForce::None, 0));
     assert!(fleet.state.stopped_by(&node, now).is_some(), "automatic again, and still open");
     assert_eq!(fleet.reject(zone(BreakerForce::None, 0)), RejectionCode::Precondition);
@@ -183,7 +184,7 @@ fn size_of_a_circuit_breaker_omits_terminated_nodes() {
     let zone = fleet.state.node("m1").unwrap().zone_key();
     let keys =
         [BreakerKey::fleet(), BreakerKey::pool("a"), BreakerKey::zone(&zone), BreakerKey::pool("")];
-    let info = |fleet: &Fleet, key| fleet.state.breaker_info(key, fleet.state.log_time());
+    let info = |fleet: &Fleet, key| breaker_info(&fleet.state, key, fleet.state.log_time());
     let sizes = |fleet: &Fleet| keys.each_ref().map(|key| info(fleet, key).live_nodes.unwrap());
     let [_, _, in_zone, _] = sizes(&fleet);
     assert_eq!(sizes(&fleet), [2, 1, in_zone, 1]);

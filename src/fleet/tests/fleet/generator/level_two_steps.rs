@@ -26,8 +26,8 @@ pub(crate) fn kind([one, two, three]: [u8; 3], node_id: String, fleet: &Fleet) -
         return Kind::RecordMachineEnd(end);
     }
     if fleet.state.supports(Feature::Problems) && (one ^ two ^ three) == 4 && one % 4 == 1 {
-        let problem = navarch_fleet::Problem::of_pool(
-            navarch_fleet::ProblemKind::Scheduler,
+        let problem = navarch_analysis::Problem::of_pool(
+            navarch_analysis::ProblemKind::Scheduler,
             &two.to_string(),
             node_id,
         );

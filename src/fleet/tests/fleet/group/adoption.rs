@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use navarch_analysis::forecast;
 use navarch_fleet::{FleetState, HIGHEST_LEVEL, InstanceState};
 use navarch_proto::fleet::{
     AdoptMachine, BeginAdoption, ClearLost, DeclareLost, EndAdoption, FailInstance, FailureKind,
@@ -222,7 +223,7 @@ fn node_registration_timeout_restarts_when_recovery_from_a_backup_ends() {
 fn restored_cluster_previews_the_launches_and_terminations_due_once_recovery_ends() {
     let mut fleet = restored();
     fleet.accept(adopt("i7", "b", "m7"));
-    let forecast = fleet.state.forecast();
+    let forecast = forecast(&fleet.state);
     let pools: Vec<_> = forecast
         .pools
         .iter()
@@ -240,7 +241,7 @@ fn restored_cluster_previews_the_launches_and_terminations_due_once_recovery_end
         ..Default::default()
     }));
     // Two active instances and one terminating instance fill `max_nodes` (3).
-    assert_eq!(fleet.state.forecast().pools[0].to_buy, 0);
+    assert_eq!(navarch_analysis::forecast(&fleet.state).pools[0].to_buy, 0);
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Tests of the instance lifecycle: launch requests, launches, node joins, failures, terminations.
 
+use navarch_analysis::instance_info;
 use navarch_fleet::InstanceState;
 use navarch_proto::{
     api::{HealthStatus, NodeStatus},
@@ -88,7 +89,7 @@ fn instance_state_changes_update_pool_size_and_the_count_toward_max_nodes() {
     fleet.accept(gone("i1"));
     assert_eq!(summary(&fleet), (InstanceState::Terminated, 0, 0));
     assert_eq!(fleet.status("m1"), NodeStatus::Terminated);
-    let info = fleet.state.instance_info(fleet.state.instance("i1").unwrap());
+    let info = instance_info(&fleet.state, fleet.state.instance("i1").unwrap());
     assert_eq!((info.provider_ref.as_str(), info.node_id.as_str()), ("m1", "m1"));
     assert_eq!(info.labels["team"], "x");
     assert!(info.ready_at.is_some() && info.terminated_at.is_some());

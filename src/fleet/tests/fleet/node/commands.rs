@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use navarch_analysis::command_info;
 use navarch_fleet::{CommandState, limits::MAX_OPEN_COMMANDS};
 use navarch_proto::{
     api::{CommandResult, NodeCommandType, NodeStatus},
@@ -210,7 +211,7 @@ fn cordon_with_a_command_id_is_recorded_as_a_succeeded_command() {
         (command.state, command.command_type),
         (CommandState::Succeeded, NodeCommandType::Cordon)
     );
-    assert_eq!(command.to_info().parameters["reason"], "disk");
+    assert_eq!(command_info(command).parameters["reason"], "disk");
     assert_eq!(fleet.reject(cordon("c1")), RejectionCode::AlreadyExists);
     assert!(open(&fleet).is_empty());
     fleet.accept(Kind::ForgetNode(ForgetNode { node_id: "n".to_owned() }));

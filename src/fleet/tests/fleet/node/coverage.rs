@@ -1,6 +1,7 @@
 //! Tests of the sources that agents cannot read.
 
-use navarch_fleet::{CoverageState, FleetState, HIGHEST_LEVEL, ProblemKind};
+use navarch_analysis::{ProblemKind, list_problems};
+use navarch_fleet::{CoverageState, FleetState, HIGHEST_LEVEL};
 use navarch_fuzz::Target;
 use navarch_proto::{
     api::{HealthStatus, NodeStatus, SourceCoverage},
@@ -16,7 +17,7 @@ fn report(fleet: &mut Fleet, id: &str, coverage: &[SourceCoverage]) {
 }
 
 fn blind_spots(state: &FleetState) -> Vec<String> {
-    let all = state.problems(state.log_time()).into_iter();
+    let all = list_problems(state, state.log_time()).into_iter();
     let all = all.filter(|one| one.kind == ProblemKind::BlindSpot);
     all.map(|one| format!("{} {}", one.key, one.nodes.len())).collect()
 }

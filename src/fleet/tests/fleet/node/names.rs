@@ -1,5 +1,7 @@
 //! Tests of the lookup of nodes by host name and address.
 
+use navarch_analysis::find_nodes;
+
 use crate::{
     harness::{Fleet, launch_request, launch_result, node_request, register},
     instance::lifecycle::{gone, terminate},
@@ -14,7 +16,7 @@ fn add(fleet: &mut Fleet, id: &str, host: &str, address: &str) {
 }
 
 fn find(fleet: &Fleet, name: &str) -> String {
-    let found = fleet.state.find_nodes(&[name.to_owned()], |nodes| {
+    let found = find_nodes(&fleet.state, &[name.to_owned()], |nodes| {
         nodes.iter().map(|node| node.id.as_str()).collect::<Vec<_>>().join(" ")
     });
     found.concat()

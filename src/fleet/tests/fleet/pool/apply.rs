@@ -1,5 +1,6 @@
 //! Tests of pools and the fleet configuration.
 
+use navarch_analysis::pool_info;
 use navarch_proto::fleet::{
     ApplyFleetSpec, FleetSpec, HoldPool, PoolSpec, ProviderSpec, RejectionCode, ScalePool,
     SetPoolTarget, Settings, proposal::Kind,
@@ -86,7 +87,7 @@ fn scale_up_and_scale_down_cooldowns_are_independent() {
     fleet.state.write_snapshot(&mut bytes).unwrap();
     let restored = navarch_fleet::FleetState::read_snapshot(&mut bytes.as_slice()).unwrap();
     assert_eq!(restored.pool("a"), fleet.state.pool("a"));
-    let info = restored.pool_info(restored.pool("a").unwrap());
+    let info = pool_info(&restored, restored.pool("a").unwrap());
     assert_eq!(info.cooldown_until, info.scale_up_after, "the earlier cooldown must be reported");
 }
 
@@ -219,7 +220,7 @@ fn pool_info_reports_instance_and_node_counts() {
     fleet.accept(register(node_request("other", &[("pool", "a")]), ""));
     let sick = navarch_proto::api::HealthStatus::Unhealthy;
     fleet.accept(Kind::RecordVerdict(crate::harness::verdict("other", sick, sick)));
-    let info = fleet.state.pool_info(fleet.state.pool("a").unwrap());
+    let info = pool_info(&fleet.state, fleet.state.pool("a").unwrap());
     assert_eq!((info.size, info.occupancy, info.provisioning, info.running), (2, 2, 1, 1));
     assert_eq!((info.nodes, info.healthy_nodes), (2, 1));
     assert_eq!((info.min_nodes, info.max_nodes, info.providers), (1, 3, vec!["cloud".to_owned()]));

@@ -1,5 +1,6 @@
 //! Tests of external pools.
 
+use navarch_analysis::dispute;
 use navarch_fleet::{FleetState, LogTime, Mode, required_level};
 use navarch_proto::{
     api::{NodeCommandType, RegisterNodeRequest, TokenRole},
@@ -173,7 +174,7 @@ fn selector_does_not_move_the_node_of_a_pool_scoped_token() {
     fleet.apply_envelope(&envelope);
     fleet.accept(select(&fleet, "n2"));
     assert_eq!(place(&fleet, "n2"), ("unconfigured".to_owned(), Mode::Cordon));
-    let (_, remedy) = fleet.state.dispute(fleet.state.node("n2").unwrap()).unwrap();
+    let (_, remedy) = dispute(&fleet.state, fleet.state.node("n2").unwrap()).unwrap();
     assert!(remedy.contains("navarch node forget n2"), "{remedy}");
 }
 

@@ -1,5 +1,6 @@
 //! Tests of spares under arbitrary proposal sequences, which stale leaders can produce.
 
+use navarch_analysis::spares_info;
 use navarch_fleet::{FleetState, HIGHEST_LEVEL, InstanceState, REPAIR_LABEL};
 use navarch_proto::{
     api::{DecidingEvent, HealthStatus, NodeStatus},
@@ -188,10 +189,10 @@ fn repaired_node_becomes_a_spare_node_after_a_spare_node_has_replaced_it() {
         let (state, now) = (&fleet.state, fleet.state.log_time());
         let spares: Vec<_> = state.ready_spares("a").map(|node| node.id.as_str()).collect();
         assert_eq!(spares, ["m3", "m4"]);
-        let info = state.spares_info(state.pool("a").unwrap(), now).unwrap();
+        let info = spares_info(state, state.pool("a").unwrap(), now).unwrap();
         let expected =
             "2 of 2 ready at $5.00 per hour, $7.50 so far; 1 activated, covering 8.0 GPU-hours";
-        assert_eq!(navarch_fleet::spares_summary(&info), expected);
+        assert_eq!(navarch_analysis::spares_summary(&info), expected);
         assert_eq!(
             ["a", "b"].map(|pool| format!("{:.2}", state.spent_this_month(pool, now))),
             ["20.00", "10.00"]

@@ -3,6 +3,7 @@
 use std::io;
 
 use bytes::Bytes;
+use navarch_analysis::reliability;
 use navarch_fleet::{Applied, ApplyFault, FleetState, HIGHEST_LEVEL};
 use navarch_fuzz::Target;
 use navarch_proto::fleet::{SetLevel, proposal::Kind};
@@ -123,7 +124,7 @@ fn fuzz_mutated_snapshot_is_rejected_or_restores_consistently() {
         };
         // The ledger of incidents is stored, not derived, so a mutation may unbalance it.
         assert_eq!(state.inconsistent_tables(), Vec::<&str>::new());
-        let _ = state.reliability(&Default::default(), Default::default());
+        let _ = reliability(&state, &Default::default(), Default::default());
         assert_eq!(restored(&written(&state)).hash(), state.hash());
     });
 }

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use navarch_analysis::{due_changes, needs_refresh};
 use navarch_fleet::{Applied, FleetState, HIGHEST_LEVEL, Instance, LogTime};
 use navarch_proto::api::HealthStatus;
 use navarch_proto::fleet::{
@@ -74,17 +75,17 @@ fn check_retirement(state: &FleetState) {
 /// Asserts that no node needs a refresh after its due changes. Otherwise the leader
 /// would propose refreshes forever.
 fn check_refresh_settles(fleet: &Fleet) {
-    if !fleet.state.has_operations() {
+    if fleet.state.level() < HIGHEST_LEVEL {
         return;
     }
     let mut copy = fleet.clone();
     let ids = fleet.state.nodes().map(|node| node.id.as_str());
     copy.now_ms = fleet.state.log_time_ms();
-    for plan in fleet.state.due_changes(ids, fleet.state.log_time()) {
+    for plan in due_changes(&fleet.state, ids, fleet.state.log_time()) {
         copy.accept(plan);
     }
     for node in copy.state.nodes() {
-        assert!(!copy.state.needs_refresh(node, copy.state.log_time()), "{node:#?}");
+        assert!(!needs_refresh(&copy.state, node, copy.state.log_time()), "{node:#?}");
     }
 }
 

@@ -1,0 +1,98 @@
+//! Decides which operation, such as a repair or a replacement, a node's problems require.
+
+use navarch_fleet::{
+    Cause, Condition, ConditionSource, DAY_MS, FleetState, Liveness, LogTime, Need, Node,
+    Operation, RepairAction, Step, preflight_reason,
+};
+use navarch_proto::fleet::not_ready::Verdict;
+
+/// Returns the most urgent operation that the node's conditions call for.
+pub(crate) fn need(fleet: &FleetState, node: &Node, now: LogTime) -> Option<Need> {
+    let mut causes =
+        [Cause::Interruption, Cause::Unreachable, Cause::NotJoined, Cause::Fault, Cause::Preflight];
+    causes.sort_by_key(|cause| fleet.rank(node, *cause, now));
+    causes.into_iter().find_map(|cause| need_of(fleet, node, cause, now))
+}
+
+/// Returns the operation that the node's conditions require for `cause`, if any.
+pub(crate) fn need_of(fleet: &FleetState, node: &Node, cause: Cause, now: LogTime) -> Option<Need> {
+    match cause {
+        Cause::Interruption => interruption_need(fleet, node, now),
+        _ if node.is_being_removed() => None,
+        Cause::Unreachable => unreachable_need(fleet, node, now),
+        Cause::Fault => fault_need(fleet, node, now),
+        Cause::NotJoined => {
+            let not_ready = fleet.not_ready(node).filter(|_| fleet.managed_spec(node).is_some())?;
+            (not_ready.verdict() == Verdict::FailedLaunch)
+                .then(|| Need::new(cause, Step::Terminate, not_ready.reason.clone()))
+        }
+        Cause::Preflight => {
+            let is_due = node.awaits_preflight && fleet.is_member(node);
+            let name = &fleet.health_spec(node).filter(|_| is_due)?.preflight;
+            let reason = preflight_reason(name);
+            Some(Need::new(cause, Step::Preflight, reason))
+        }
+        Cause::Operator | Cause::ScaleDown | Cause::Orphan | Cause::Planned | Cause::Check => None,
+    }
+}
+
+fn interruption_need(fleet: &FleetState, node: &Node, now: LogTime) -> Option<Need> {
+    let notice = node.interruption(fleet.settings(), now)?;
+    let is_replaced = !notice.is_reboot && fleet.offers(node, Step::Terminate);
+    let goal = if is_replaced { Step::Terminate } else { Step::AwaitCloud };
+    let need = Need::new(Cause::Interruption, goal, notice.message.to_string());
+    Some(Need { conditions: vec![notice.description()], ..need })
+}
+
+fn unreachable_need(fleet: &FleetState, node: &Node, now: LogTime) -> Option<Need> {
+    let Liveness::Lost(loss) = &node.liveness else { return None };
+    let lifecycle = node.lifecycle();
+    let is_left = |step: &Step| match step {
+        Step::Restart => lifecycle.restarted_at.is_none_or(|at| at.plus_ms(DAY_MS) <= now),
+        Step::RepairHost => lifecycle.host_reported_at.is_none_or(|at| at < loss.at),
+        Step::HandOver => node.is_dead(now),
+        _ => true,
+    };
+    let steps = [Step::Restart, Step::RepairHost, Step::Terminate, Step::HandOver];
+    let goal = steps.into_iter().filter(is_left).find(|step| fleet.offers(node, *step))?;
+    let need = Need::new(Cause::Unreachable, goal, format!("node {} is lost", node.id));
+    Some(Need { conditions: vec![loss.reason.to_string()], ..need })
+}
+
+fn fault_need(fleet: &FleetState, node: &Node, now: LogTime) -> Option<Need> {
+    let is_confirmed = |fault: &Condition| fleet.is_confirmed(node, fault, now);
+    // A health event starts a repair at once, because the faulty GPUs sit idle until then.
+    // Replacing the machine requires the fault to be confirmed first.
+    let is_known = |one: &&Condition| one.source == ConditionSource::Event || is_confirmed(one);
+    let mut faults: Vec<&Condition> = node.faults().filter(is_known).collect();
+    // Another fault may be the reason why the scheduler cannot use the node, so its repair
+    // comes first.
+    let is_repairable = |fault: &&Condition| {
+        let mut in_place = [RepairAction::ResetGpu, RepairAction::Reboot].into_iter();
+        in_place.any(|one| one >= fault.least_repair() && fleet.offers(node, Step::of_repair(one)))
+    };
+    if faults.iter().any(is_repairable) {
+        faults.retain(|one| one.source != ConditionSource::Scheduler);
+    }
+    let worst = faults.iter().rev().max_by_key(|fault| fault.least_repair())?;
+    let repairs = RepairAction::ALL.into_iter().filter(|one| *one >= worst.least_repair());
+    let mut goals = repairs.map(|repair| fleet.goal_for(node, Step::of_repair(repair)));
+    let goal = goals.find(|step| fleet.offers(node, *step))?;
+    let has_begun = node.operation().is_some_and(|one| one.cause == Cause::Fault);
+    if goal.replaces() && !has_begun && !faults.iter().any(|one| is_confirmed(one)) {
+        return None;
+    }
+    let reason = format!("node {} is unhealthy: {}", node.id, worst.message);
+    let conditions = faults.iter().map(|fault| fault.description()).collect();
+    Some(Need { conditions, ..Need::new(Cause::Fault, goal, reason) })
+}
+
+/// Returns whether the next repair can take the place of an automatic GPU reset that could not
+/// run.
+pub fn may_replace_reset(fleet: &FleetState, node: &Node) -> bool {
+    let was_tried = |one: &Operation| {
+        (one.cause, one.step()) == (Cause::Fault, Some(Step::ResetGpu)) && one.attempts > 0
+    };
+    let later = [Step::Reboot, Step::RepairHost, fleet.goal_for(node, Step::Terminate)];
+    node.operation().is_some_and(was_tried) && later.into_iter().any(|one| fleet.offers(node, one))
+}

@@ -1,0 +1,7 @@
+//! Reports that are computed from the stored records.
+
+pub(crate) mod forecast;
+pub mod incident_text;
+pub(crate) mod reliability;
+pub(crate) mod statistics;
+pub(crate) mod suspects;
