@@ -179,25 +179,22 @@ def released_chart(release: str, folder: Path) -> str | None:
 
 
 def check_released_values(helm: Helm, folder: Path) -> None:
-    """Values for 0.3.0 render what they did then, apart from `auto_rejoin`, one annotation and the placement of Pods."""
-    if (old := released_chart("0.3.0", folder)) is None:
+    """Values for the latest release render what they did then, apart from the placement of the replicas."""
+    if (old := released_chart("0.5.1", folder)) is None:
         return
     # With --reuse-values, Helm uses the new templates and the old defaults.
     shutil.copy(Path(old, "values.yaml"), reused := shutil.copytree(CHART, folder / "reused"))
     for name in ("minimal", "single", "full"):
-        before = helm.render(name, VALID[name], old, "--set=config.cluster.auto_rejoin=true")
+        before = helm.render(name, VALID[name], old)
         for chart in (CHART, str(reused)):
             assert "helm.sh/hook" not in helm.run(name, VALID[name], "template", "navarch", chart=chart)
             after = helm.render(name, VALID[name], chart)
-            if "DaemonSet" in after:
-                del pod(after["DaemonSet"])["affinity"]
             replica = pod(after["StatefulSet"])
             assert replica["tolerations"][:2] == OWN_TOLERATIONS and replica["affinity"].pop("nodeAffinity")
             del replica["tolerations"][:2]
             for key in ("tolerations", "affinity"):
                 if not replica[key]:
                     del replica[key]
-            assert after["ConfigMap"]["metadata"].pop("annotations") == {"navarch.dev/no-quota": "true"}
             # Other checks compare the alerts and the role with their sources.
             assert set(after) == set(before)
             for kind in set(before) - {"PrometheusRule", "ClusterRole"}:
@@ -290,29 +287,27 @@ def grant(cluster: Cluster, user: str, rules: list[Tree]) -> None:
 
 def check_upgrades(helm: Helm, cluster: Cluster, options: list[str], folder: Path) -> None:
     """An upgrade needs only the rights that installed the release, and keeps what the release has."""
-    first, second = released_chart("0.3.0", folder), released_chart("0.4.1", folder)
-    if first is None or second is None:
+    if (old := released_chart("0.5.1", folder)) is None:
         return
     values = {"agent": AGENT, "rbac": {"scheduler": True}}
     kinds = "secrets configmaps services serviceaccounts statefulsets daemonsets poddisruptionbudgets networkpolicies clusterroles clusterrolebindings"
     writes = {"apiGroups": ["*"], "resources": kinds.split(), "verbs": ["get", "list", "watch", "create", "update", "patch", "delete"]}
-    grant(cluster, "team", [writes, *helm.render("team", values, first)["ClusterRole"]["rules"]])
+    grant(cluster, "team", [writes, *helm.render("team", values, old)["ClusterRole"]["rules"]])
     as_team = [*options, "--kube-as-user", "team"]
 
-    def has(namespace: str) -> tuple[bool, bool]:
-        quotas = cluster.send("GET", f"/api/v1/namespaces/{namespace}/resourcequotas")["items"]
-        return bool(quotas), "events" in json.dumps(cluster.send("GET", f"/apis/rbac.authorization.k8s.io/v1/clusterroles/{namespace}:navarch:scheduler")["rules"])
+    def has_quota(namespace: str) -> bool:
+        return bool(cluster.send("GET", f"/api/v1/namespaces/{namespace}/resourcequotas")["items"])
 
-    for namespace, chart, flags, expected in (("team", first, as_team, (False, False)), ("gke", second, options, (True, True))):
+    for namespace, flags, expected in (("team", as_team, False), ("gke", options, True)):
         cluster.send("POST", "/api/v1/namespaces", {"metadata": {"name": namespace}})
-        helm.run(namespace, values, "install", "navarch", *flags, chart=chart)
+        helm.run(namespace, {**values, "resourceQuota": expected}, "install", "navarch", *flags, chart=old)
         for _ in range(2):
-            notes = helm.run(namespace, values, "upgrade", "navarch", *flags)
-            assert has(namespace) == expected and ("rbac.scheduler=all" in notes) == (namespace == "team"), (namespace, notes)
+            helm.run(namespace, values, "upgrade", "navarch", *flags)
+            assert has_quota(namespace) == expected, namespace
     helm.run("team", {**values, "resourceQuota": True, "rbac": {"scheduler": "all"}}, "upgrade", "navarch", *options)
-    assert has("team") == (True, True)
+    assert has_quota("team")
     helm.run("gke", {**values, "resourceQuota": False}, "upgrade", "navarch", *options)
-    assert has("gke") == (False, True)
+    assert not has_quota("gke")
 
 
 def check(programs: Programs, helm: Helm) -> None:

@@ -1,6 +1,6 @@
-{{- /* `helm upgrade --reuse-values` keeps the defaults of the older chart, so every value that was added after 0.3.0 can be missing. */}}
+{{- /* `helm upgrade --reuse-values` keeps the defaults of the older chart, so a value that was added later can be missing. */}}
 
-{{/* The mode. It is empty if the chart does not manage the fleet, as for values from 0.3.0, which had to name both Secrets. */}}
+{{/* The mode. It is empty if the chart does not manage the fleet, which is the default if both Secrets are named. */}}
 {{- define "navarch.mode" -}}
 {{- if .Values.mode }}{{ .Values.mode }}{{ else if not (and .Values.tls.existingSecret .Values.tokens.existingSecret) }}observe{{ end }}
 {{- end }}

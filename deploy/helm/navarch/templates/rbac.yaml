@@ -8,7 +8,6 @@ metadata: {{- include "navarch.metadata" (list . "") | nindent 2 }}
 automountServiceAccountToken: false
 {{- $mode := empty .Values.rbac.scheduler | ternary (include "navarch.mode" .) "repair" }}
 {{- if $mode }}
-{{- $isOld := include "navarch.keepsOldRole" . }}
 {{- $deletes := .Values.rbac.scheduler }}
 {{- range (include "navarch.fleet" . | fromYaml).pools }}
   {{- $deletes = or $deletes (not (hasKey . "external")) (and (eq $mode "repair") (eq (toString (.external).replace) "karpenter")) }}
@@ -25,10 +24,8 @@ rules:
   - {apiGroups: [""], resources: [nodes/status], verbs: [patch]}
   - {apiGroups: [""], resources: [pods], verbs: [list, watch, delete]}
   - {apiGroups: [""], resources: [pods/eviction], verbs: [create]}
-  {{- if not $isOld }}
   - {apiGroups: [""], resources: [pods/status], verbs: [patch]}
   - {apiGroups: [""], resources: [events], verbs: [create]}
-  {{- end }}
   {{- else }}
   - {apiGroups: [""], resources: [nodes], verbs: [get, list, watch]}
   - {apiGroups: [""], resources: [pods], verbs: [list, watch]}
@@ -48,12 +45,10 @@ rules:
   {{- end }}
   {{- end }}
   - {apiGroups: [resource.k8s.io], resources: [resourceclaims, resourceslices, deviceclasses], verbs: [list, watch]}
-  {{- if not $isOld }}
   # Optional: the sizes of gangs, and the jobs that have no Pods yet.
   - {apiGroups: [scheduling.volcano.sh, scheduling.run.ai, scheduling.x-k8s.io], resources: [podgroups], verbs: [list, watch]}
   - {apiGroups: [batch], resources: [jobs], verbs: [list, watch]}
   - {apiGroups: [kueue.x-k8s.io], resources: [workloads], verbs: [list, watch]}
-  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
