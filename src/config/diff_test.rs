@@ -72,7 +72,7 @@ pools:
             "providers.h: added",
             "server.heartbeat_interval: 30s -> 1m",
             "server.heartbeat_timeout: 1m30s -> 3m",
-            "server.notifier.webhook.headers.X-Key: changed (not shown)",
+            "server.scheduler.webhook.headers.X-Key: changed (not shown)",
         ]
     );
 }

@@ -10,14 +10,12 @@
 //! | `load`, `directory`, `partial` | loading a [`Config`] from a file or from several; some pools of a file |
 //! | `extra` | the settings that [`Config`] has no field for, and the files that it names |
 //! | `diff`, `export`, `schema` | the changes that `apply` would make; a specification as a file; the JSON Schema |
-//! | `compat` | the order of keys in exported files |
 //! | `dev` | the configuration of `navarch dev --nodes` |
 
 mod access;
 mod alert;
 mod breaker;
 mod check;
-mod compat;
 mod cost;
 mod dev;
 mod diff;

@@ -80,8 +80,8 @@ keys! {
         health_policy: text() => policy_path;
         /// The policy itself, instead of `health_policy`.
         health_policy_text: file_text(MAX_POLICY, &["health_policy"]).summarized() => policy_yaml;
-        /// The scheduler or workload system.
-        notifier: NOTIFIER.optional() => settings.notifier;
+        /// The older name of `scheduler`.
+        notifier: NOTIFIER.optional().read_only() => settings.notifier;
         /// Alerts for operators. Default: none.
         notifications: NOTIFICATIONS.optional() => settings.notifications;
         /// The largest number of nodes.
@@ -133,8 +133,8 @@ keys! {
         /// Local. The URLs that each environment variable may be sent to. Default: any URL, except
         /// for Navarch's tokens.
         secrets: Key::new("map of list of text").read(secrets::read).local() => secrets;
-        /// The scheduler or workload system. It replaces `notifier`, which is its older name.
-        scheduler: Key::new(NOTIFIER.name).read(scheduler::read_of_server) => settings.notifier;
+        /// The scheduler or workload system.
+        scheduler: NOTIFIER.optional().read(scheduler::read_of_server) => settings.notifier;
     }
 }
 

@@ -53,7 +53,7 @@ def pool_operators_change_only_their_pools_even_at_the_same_time(group: DevGroup
     assert yaml.safe_load(group.expect("config get")) == fleet
     for line in ("apply -f -", "apply -f - --pool serving", "config rollback 1", "config get --revision 1"):
         group.expect(line, code=6, stdin=json.dumps(fleet), token=tokens["batch"])
-    for key, value in {"budget": None, "image": "other", "workload": {"partition": "training"}}.items():
+    for key, value in {"budget": None, "image": "other", "scheduler": {"partition": "training"}}.items():
         changed = json.dumps({"pools": {"batch": fleet["pools"]["batch"] | {key: value}}})
         group.expect("apply -f - --pool batch", key, 6, changed, tokens["batch"])
     assert "not visible to you" in group.page("/ui/replicas", token=tokens["batch"])

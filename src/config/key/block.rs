@@ -3,7 +3,6 @@
 use std::sync::LazyLock;
 
 use crate::{
-    compat::export_position,
     key::{
         declaration::{Key, KeyInfo},
         leaves::Leaves,
@@ -187,9 +186,7 @@ impl<T: 'static> Block<T> {
     pub(crate) fn write(&self, message: &T) -> Yaml {
         let entry =
             |key: &Key<T>| Some((key.info.name.to_owned(), (key.write)(message, key.info.name)?));
-        let mut entries: Vec<_> = self.written(message).filter_map(entry).collect();
-        entries.sort_by_cached_key(|(key, _)| export_position(self.name, key));
-        Yaml::Map(entries)
+        Yaml::Map(self.written(message).filter_map(entry).collect())
     }
 
     /// Writes a map of blocks by name, unless it is empty.

@@ -89,6 +89,11 @@ impl<T: 'static> Key<T> {
     /// Marks a key of `server` that configures one replica, and is neither exported nor compared.
     pub(crate) fn local(mut self) -> Self {
         self.info.is_local = true;
+        self.read_only()
+    }
+
+    /// Marks a key that is neither exported nor compared.
+    pub(crate) fn read_only(self) -> Self {
         self.write(|_| None).diff(|_, _, _| ())
     }
 

@@ -134,10 +134,10 @@ keys! {
         join_script_text: text().parsed(boot_files::read_join_script).summarized() => join_script;
         /// The URL that machines install the agent from. Default: a replica's binary.
         agent_package: text().valid(check_url) => agent_package;
-        /// The pool's scheduler. Default: `server.notifier`.
-        notifier: NOTIFIER.optional().then(scheduler::check_of_pool) => notifier;
-        /// The jobs that belong to this pool.
-        workload: WORKLOAD.optional() => workload;
+        /// An older key for the connection in `scheduler`.
+        notifier: NOTIFIER.optional().then(scheduler::check_of_pool).read_only() => notifier;
+        /// An older key for the settings of jobs in `scheduler`.
+        workload: WORKLOAD.optional().read_only() => workload;
         /// Standby machines beyond the target. They count toward `max_nodes`. Default: 0.
         spares: Key::new("integer or spares").read(spares::read).write(spares::write)
             .diff(spares::diff);
@@ -157,8 +157,9 @@ keys! {
         /// Whether all machines are in one zone. Default: `true` only with a GPU network.
         single_zone: flag().exports_zero() => single_zone;
         include: LAUNCH.keys() => launch_options;
-        /// The pool's scheduler and jobs. It replaces the older keys `notifier` and `workload`.
-        scheduler: Key::new(POOL_SCHEDULER.name).read(scheduler::read_of_pool);
+        /// The pool's scheduler and jobs.
+        scheduler: POOL_SCHEDULER.nested().read(scheduler::read_of_pool)
+            .write(scheduler::write_of_pool);
     }
 
     /// Values for pools that omit these keys.

@@ -1,6 +1,4 @@
 //! The `scheduler` key, and the two blocks that it combines: `notifier` and `workload`.
-//!
-//! Exports and diffs use those two older names, which every release reads.
 
 pub(crate) mod notifier;
 pub(crate) mod workload;
@@ -10,7 +8,7 @@ use navarch_proto::fleet::{NotifierSpec, PoolSpec};
 use self::{notifier::NOTIFIER, workload::WORKLOAD};
 use crate::{
     key::block::{Block, keys},
-    syntax::{document::Value, section::Section},
+    syntax::{document::Value, section::Section, yaml::Yaml},
 };
 
 keys! {
@@ -36,6 +34,15 @@ pub(crate) fn read_of_pool(section: &Section<'_>, key: &str, pool: &mut PoolSpec
     pool.notifier = has_any(NOTIFIER.names()).then(|| NOTIFIER.read(&block));
     pool.workload = has_any(WORKLOAD.names()).then(|| WORKLOAD.read(&block));
     check_of_pool(section, key, &mut pool.notifier);
+}
+
+pub(crate) fn write_of_pool(pool: &PoolSpec) -> Option<Yaml> {
+    let mut block = POOL_SCHEDULER.write(pool);
+    // A pool with any setting of its jobs waits for its nodes to join, even if that is a default.
+    if pool.workload.as_ref().is_some_and(|one| WORKLOAD.write(one).nonempty().is_none()) {
+        block.set("ignore_gpu_processes", Yaml::plain("false"));
+    }
+    block.nonempty()
 }
 
 /// Opens a `scheduler` block, whose name suggests that `scheduler: slurm` would do.
@@ -83,13 +90,14 @@ mod tests {
     }
 
     #[test]
-    fn scheduler_key_is_stored_and_exported_like_notifier_and_workload() {
+    fn scheduler_key_is_stored_like_notifier_and_workload_and_replaces_them_in_exports() {
         let (scheduler, notifier) =
             (format!("scheduler: {{{SLURM}}}"), format!("notifier: {{{SLURM}}}"));
         for (new, old) in [
             (format!("server: {{{scheduler}}}"), format!("server: {{{notifier}}}")),
             (pool(&scheduler), pool(&notifier)),
             (pool("scheduler: {partition: a}"), pool("workload: {partition: a}")),
+            (pool("scheduler: {reset_one_gpu: false}"), pool("workload: {}")),
             (pool("scheduler: {}"), pool("")),
             (pool("notifier: {}"), pool("")),
             (
@@ -99,7 +107,9 @@ mod tests {
         ] {
             let spec = parse_fleet(&new, "").unwrap();
             assert_eq!(spec, parse_fleet(&old, "").unwrap(), "{new}");
-            assert!(!export(&spec).write().contains("scheduler"), "{new}");
+            let exported = export(&spec).write();
+            assert!(!exported.contains("notifier") && !exported.contains("workload"), "{exported}");
+            assert_eq!(parse_fleet(&exported, "").unwrap(), spec, "{exported}");
         }
     }
 

@@ -42,7 +42,7 @@ keys! {
         /// processes delay an accepted drain.
         drain_status_url: text().valid(check_url) => drain_status_url;
         /// Receives each change of a node's health at least once, in order. Only in
-        /// `server.notifier`.
+        /// `server.scheduler`.
         health_url: text().valid(check_url) => health_url;
         /// The timeout of one request.
         timeout: duration().default(TIMEOUT_MS) => timeout_ms;

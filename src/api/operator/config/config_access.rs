@@ -99,10 +99,10 @@ fn destinations(spec: &FleetSpec) -> BTreeSet<(String, String)> {
         .map(|alerts| ("server.notifications".to_owned(), format!("{alerts:?}")));
     let of_server = settings
         .and_then(|settings| settings.notifier.as_ref())
-        .map(|notifier| ("server.notifier".to_owned(), notifier_destination(notifier)));
+        .map(|notifier| ("server.scheduler".to_owned(), notifier_destination(notifier)));
     let of_pools = spec.pools.iter().filter_map(|pool| {
         Some((
-            format!("pools.{}.notifier", pool.name),
+            format!("pools.{}.scheduler", pool.name),
             notifier_destination(pool.notifier.as_ref()?),
         ))
     });
