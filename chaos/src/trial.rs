@@ -8,7 +8,7 @@
 
 use std::{future::ready, sync::Arc, time::Duration};
 
-use navarch_api::redundancy::{Outlook, Redundancy, with_states};
+use navarch_api::redundancy::{Outlook, Redundancy};
 use navarch_client::{CallOptions, Client, rpc::ListReplicas};
 use navarch_proto::api::{ListReplicasRequest, ListReplicasResponse};
 
@@ -102,7 +102,7 @@ impl Trial {
     async fn list(&self) -> Result<ListReplicasResponse, String> {
         let options = CallOptions::within(WRITE_LIMIT);
         let answer = self.client.call::<ListReplicas>(ListReplicasRequest {}, &options).await;
-        let group = with_states(answer.map_err(|error| error.to_string())?.message);
+        let group = answer.map_err(|error| error.to_string())?.message;
         let is_from_leader = group.leader_id == group.answered_by;
         is_from_leader.then_some(group).ok_or_else(|| "a follower answered".to_owned())
     }

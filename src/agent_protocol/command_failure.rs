@@ -1,27 +1,7 @@
 //! Distinguishes a command that could not run from one that found a problem on the machine.
 
-/// The prefixes of errors that agents of 0.1.0 and 0.2.0 report for a command that could not run.
-/// Those agents do not set `AckCommandRequest.could_not_run`.
-const AGENT_ERRORS: [&str; 11] = [
-    "the agent ended while it carried this command out",
-    "the agent was stopped while it carried this command out",
-    "not begun, because it could not be remembered",
-    "this agent does not know command type",
-    "no diagnostics are allowed on this node",
-    "diagnostic \"",
-    "cannot start /",
-    "cannot follow /",
-    "the answer ended without a status",
-    "a restart needs the id of the present boot",
-    "called off: ",
-];
-
 /// The prefixes of an agent's errors for a command that the end of the agent interrupted.
 const INTERRUPTIONS: [&str; 2] = ["the agent exited", "the agent was stopped"];
-
-/// Phrases that follow a program or socket path in an agent's error if a command could not run.
-const PATH_ERRORS: [&str; 3] =
-    [" ran longer than ", " cannot be asked: ", " did not answer within "];
 
 /// `EX_USAGE`, `EX_TEMPFAIL`, `EX_NOPERM` and `EX_CONFIG` (sysexits.h), and the statuses of a shell
 /// that cannot execute or find a program (POSIX, "Exit Status for Commands").
@@ -50,22 +30,16 @@ const TOOL_MESSAGES: [&str; 8] = [
     "A diag instance is already running",
 ];
 
-/// Returns whether the error and output of a failed command show that it could not run, so that
+/// Returns whether the error and output of a failed program show that it could not run, so that
 /// the failure says nothing about the machine.
 pub fn could_not_run(error: &str, output: &str) -> bool {
-    // Check for an exit status first, so that the program output after it is never mistaken for an
-    // error from the agent.
     if let Some(status) = number_after(error, "exit status") {
         let is_printed = |message: &&str| error.contains(message) || output.contains(message);
         return EXIT_STATUSES.contains(&status)
             || TOOL_MESSAGES.iter().any(is_printed)
             || is_gpu_in_use(error, output);
     }
-    if let Some(signal) = number_after(error, "signal") {
-        return SIGNALS.contains(&signal);
-    }
-    AGENT_ERRORS.iter().any(|prefix| error.starts_with(prefix))
-        || (error.starts_with('/') && PATH_ERRORS.iter().any(|text| error.contains(text)))
+    number_after(error, "signal").is_some_and(|signal| SIGNALS.contains(&signal))
 }
 
 /// Returns whether the driver refused a GPU reset, because a process has the GPU open.
@@ -138,20 +112,8 @@ mod tests {
     }
 
     #[test]
-    fn execution_errors_from_older_agents_classify_a_command_as_not_run_instead_of_failed() {
+    fn some_exit_statuses_and_signals_classify_a_command_as_not_run_instead_of_failed() {
         for error in [
-            "the agent ended while it carried this command out; it was not begun again",
-            "the agent was stopped while it carried this command out",
-            "not begun, because it could not be remembered in --state-dir: No space left on device",
-            "this agent does not know command type 9; it may be too old",
-            "no diagnostics are allowed on this node; allow some with --diagnostic NAME=/PROGRAM",
-            "diagnostic \"burn\" is not allowed on this node; name one of dcgm as name=...",
-            "cannot start /usr/bin/dcgmi: No such file or directory (os error 2)",
-            "/usr/bin/dcgmi ran longer than 600s and was killed",
-            "/run/navarch-repair.socket cannot be asked: Connection refused (os error 111)",
-            "/run/navarch-repair.socket did not answer within 600s",
-            "the answer ended without a status: ",
-            "called off: the node takes work again",
             "exit status: 75",
             "exit status: 127: sh: 1: dcgmi: not found",
             "exit status 126: Permission denied",

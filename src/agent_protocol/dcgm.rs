@@ -9,18 +9,12 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use navarch_proto::api::{HealthEvent, HealthEventType, HealthWatchSystem};
-use navarch_util::truncated;
 
-/// Name of the event metric that holds DCGM's unmodified result. Agents of 0.2.0 do not set it.
+/// Name of the event metric that holds DCGM's unmodified result.
 const RESULT: &str = "dcgm_result";
 /// Name of the event metric that health policies act on. Its value is `failure` for a recognized
 /// hardware failure, and `warning` otherwise.
 const HEALTH: &str = "dcgm_health";
-/// Maximum number of events into which a replica splits one DCGM event from a 0.2.0 agent. DCGM
-/// lists at most nine XIDs per health system.
-const MAX_UPGRADED: usize = 16;
-/// Agents truncate messages to this many bytes.
-const MAX_MESSAGE: usize = 4 << 10;
 
 /// The first words of DCGM's messages. In these patterns, `#` matches a number and `*` matches any
 /// word.
@@ -123,9 +117,7 @@ impl Incident {
         others.chain(down).collect()
     }
 
-    /// Converts the incident to a health event without a timestamp. Replicas of 0.2.0 take a node
-    /// out of service only for `dcgm_health: failure` or a fatal XID, so they reach the same
-    /// decision as newer replicas.
+    /// Converts the incident to a health event without a timestamp.
     pub fn event(&self) -> HealthEvent {
         let (mut kind, mut system) = kind_of(&self.system);
         let mut message = format!("DCGM: {}: {}", self.system, self.text);
@@ -154,25 +146,6 @@ impl Incident {
             ..HealthEvent::default()
         }
     }
-}
-
-/// Converts the DCGM event of a 0.2.0 agent, which holds the raw text of a whole system, into the
-/// events of a current agent. Returns `None` for any other event. A link that is down is only a
-/// warning here, because that agent does not know whether the link was ever up.
-pub fn upgrade_dcgm_event(event: &HealthEvent) -> Option<Vec<HealthEvent>> {
-    let result = event.metrics.get(HEALTH).filter(|_| !event.metrics.contains_key(RESULT))?;
-    let message = truncated(&event.message, MAX_MESSAGE);
-    let (system, text) = message.strip_prefix("DCGM: ")?.split_once(": ")?;
-    let incidents = Incident::parse(event.gpu_index, system, result, text);
-    let upgraded = incidents.iter().take(MAX_UPGRADED).enumerate().map(|(number, incident)| {
-        let event_id = match number == 0 || event.event_id.is_empty() {
-            true => event.event_id.clone(),
-            false => format!("{}/{number}", event.event_id),
-        };
-        let (timestamp, gpu_uuid) = (event.timestamp, event.gpu_uuid.clone());
-        HealthEvent { timestamp, gpu_uuid, event_id, ..incident.event() }
-    });
-    Some(upgraded.collect())
 }
 
 /// Formats link numbers as `0, 1, 5`.

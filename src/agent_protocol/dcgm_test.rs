@@ -105,11 +105,6 @@ fn dcgm_event_is_marked_as_failure_for_hardware_faults_but_not_for_xids_or_warni
             Xid(_) => None,
         };
         assert_eq!(event.metrics.get(HEALTH).map(String::as_str), expected, "{text}");
-        assert_eq!(
-            upgrade_dcgm_event(&event),
-            None,
-            "a current event must not be upgraded: {text}"
-        );
     }
 }
 

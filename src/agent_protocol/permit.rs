@@ -14,7 +14,7 @@ pub const PARAMETER: &str = "permit";
 pub const VALID_FOR: Duration = Duration::from_secs(5);
 const IF_IDLE: &str = "if-idle";
 const ENDS_WORK: &str = "ends-work";
-/// A wait that does not end by itself: ten years. Older agents need a number.
+/// A wait that does not end by itself: ten years. The parameter is a number.
 const UNLIMITED_SECONDS: u64 = 3_650 * 86_400;
 
 /// A command's parameters.
@@ -33,8 +33,8 @@ pub enum Permit {
 }
 
 impl Permit {
-    /// Reads the permit of a polled command. It has none if it is stopped, if its agent reports no
-    /// processes, or if it comes from an older replica.
+    /// Reads the permit of a polled command. It has none if it is stopped, or if its agent reports no
+    /// processes.
     pub fn of(parameters: &Parameters) -> Option<Self> {
         match parameters.get(PARAMETER)?.as_str() {
             ENDS_WORK => Some(Self::EndsWork),
@@ -116,7 +116,7 @@ mod tests {
     }
 
     #[test]
-    fn permit_is_read_as_it_was_written_and_older_agents_get_a_deadline_only_to_end_work() {
+    fn permit_is_read_as_it_was_written_and_agents_without_one_get_a_deadline_only_to_end_work() {
         for permit in [IDLE, BLIND, Permit::EndsWork] {
             let mut parameters = Parameters::from([("idle_seconds".to_owned(), "35".to_owned())]);
             permit.write_as_wait(false, &mut parameters);

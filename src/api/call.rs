@@ -322,16 +322,7 @@ pub(super) struct Answer<T> {
 impl Call {
     /// Proposes a log entry on behalf of the caller.
     pub(super) async fn propose(&self, kind: Kind, author: &Author) -> Result<Committed, Status> {
-        self.propose_as(self.context.principal.token_id(), kind, author).await
-    }
-
-    /// Proposes a change that the state machine authorizes with the token `token_id`, if not empty.
-    pub(super) async fn propose_as(
-        &self,
-        token_id: &str,
-        kind: Kind,
-        author: &Author,
-    ) -> Result<Committed, Status> {
+        let token_id = self.context.principal.token_id();
         let caller = Caller { token_id, origin: self.context.origin };
         let proposed =
             self.api.store.propose_for(caller, kind, author, self.context.deadline).await;

@@ -19,7 +19,6 @@ mod agent;
 mod auth;
 mod background;
 mod call;
-mod compat;
 mod dispatch;
 mod durations;
 mod endpoints;

@@ -1,7 +1,7 @@
 //! The list of problems as a replica serves it.
 
 use navarch_analysis::{Problem, ProblemKind, list_problems};
-use navarch_fleet::{Feature, FleetState, LogTime, Scope};
+use navarch_fleet::{FleetState, LogTime, Scope};
 use navarch_proto::api::ListReplicasResponse;
 
 use crate::redundancy::{Outlook, Redundancy, problems as of_group};
@@ -40,9 +40,6 @@ impl ProblemList {
                 Some(crate::redundancy::UNWATCHED)
             }
             _ if !is_group_listed => Some("not every replica is known to be healthy"),
-            _ if !fleet.supports(Feature::Problems) => Some(
-                "below feature level 3, some problems are listed only once they raise an alert",
-            ),
             Outlook::Tolerates(_) | Outlook::Unknown => None,
         };
         Self { all, incomplete }

@@ -1,7 +1,7 @@
 //! Computes how many more replicas can fail without losing quorum. The web UI, the CLI and the
 //! metrics all derive this from the `ListReplicas` response.
 
-use std::{collections::BTreeSet, fmt, time::Duration};
+use std::{collections::BTreeSet, fmt};
 
 use navarch_analysis::{Problem, ProblemKind};
 pub use navarch_cluster::ReplicaState;
@@ -10,11 +10,6 @@ use navarch_proto::api::{ListReplicasResponse, ReplicaInfo};
 /// Why the list of problems is incomplete on a replica that has no working leader.
 pub const UNWATCHED: &str = "no leader is watching the fleet";
 
-/// How long a replica may be out of contact before it counts as unreachable. Used for responses
-/// from releases up to 0.2.0, which report no replica states.
-const DEFAULT_CONTACT_LIMIT: Duration = Duration::from_secs(2);
-/// How many committed entries a live replica of those releases may lack.
-const MAX_MISSING_ENTRIES: u64 = 256;
 /// A larger group with a cut link is assumed to tolerate no failure.
 const MAX_ENUMERATED_VOTERS: usize = 12;
 
@@ -34,32 +29,6 @@ pub fn known_lag(replica: &ReplicaInfo) -> Option<u64> {
 /// measured from the election and is only a lower bound.
 pub fn never_answered(replica: &ReplicaInfo) -> bool {
     ReplicaState::of(replica) == ReplicaState::Unreachable && !has_progress(replica)
-}
-
-/// Derives the state of each replica for which the response has none.
-fn set_states(group: &mut ListReplicasResponse, contact_limit: Duration) {
-    // A replica's lag is measured from the commit index, so that uncommitted writes do not count.
-    let voters = group.replicas.iter().filter(|replica| replica.voter);
-    let mut indexes: Vec<u64> = voters.map(|replica| replica.applied_index).collect();
-    indexes.sort_unstable_by(|one, other| other.cmp(one));
-    let committed = indexes.get(indexes.len() / 2).copied().unwrap_or(0);
-    for replica in group.replicas.iter_mut().filter(|replica| replica.state.is_empty()) {
-        let missing = committed.saturating_sub(replica.applied_index);
-        let state = match replica.last_contact_ms.map(Duration::from_millis) {
-            _ if replica.id == group.leader_id => ReplicaState::Live,
-            Some(ago) if ago > contact_limit => ReplicaState::Unreachable,
-            Some(_) if missing > MAX_MISSING_ENTRIES => ReplicaState::Behind,
-            Some(_) if has_progress(replica) => ReplicaState::Live,
-            Some(_) | None => ReplicaState::Unknown,
-        };
-        replica.state = state.as_str().to_owned();
-    }
-}
-
-/// Fills in missing replica states in a response from a server that may run an older release.
-pub fn with_states(mut group: ListReplicasResponse) -> ListReplicasResponse {
-    set_states(&mut group, DEFAULT_CONTACT_LIMIT);
-    group
 }
 
 /// Returns the problems of the replicas that are known not to be live, and of differing states.
@@ -286,17 +255,17 @@ impl fmt::Display for Redundancy<'_> {
 mod tests {
     use super::*;
 
-    /// A replica's last contact in milliseconds, and its last known entry.
-    type Progress = (Option<u64>, u64);
+    /// A replica's state, and its last known entry.
+    type Progress = (ReplicaState, u64);
 
-    const LEADER: Progress = (None, 9_000);
-    const UP: Progress = (Some(80), 9_000);
-    const DOWN: Progress = (Some(60_000), 8_990);
-    const NEVER_ANSWERED: Progress = (Some(60_000), 0);
-    const NO_DATA: Progress = (None, 0);
-    const BEHIND: Progress = (Some(80), 2_000);
+    const LEADER: Progress = (ReplicaState::Live, 9_000);
+    const UP: Progress = LEADER;
+    const DOWN: Progress = (ReplicaState::Unreachable, 8_990);
+    const NEVER_ANSWERED: Progress = (ReplicaState::Unreachable, 0);
+    const NO_DATA: Progress = (ReplicaState::Unknown, 0);
+    const BEHIND: Progress = (ReplicaState::Behind, 2_000);
 
-    /// Builds a `ListReplicas` response as sent by leader r1, with the replica states left unset.
+    /// Builds a `ListReplicas` response as sent by leader r1.
     fn group(voters: &[Progress], learners: &[Progress]) -> ListReplicasResponse {
         let all = voters.iter().map(|one| (true, one));
         let all = all.chain(learners.iter().map(|one| (false, one)));
@@ -304,7 +273,7 @@ mod tests {
             id,
             name: format!("r{id}"),
             voter,
-            last_contact_ms: progress.0,
+            state: progress.0.as_str().to_owned(),
             applied_index: progress.1,
             ..ReplicaInfo::default()
         });
@@ -313,7 +282,7 @@ mod tests {
     }
 
     fn line(group: ListReplicasResponse) -> String {
-        Redundancy::of(&with_states(group)).to_string()
+        Redundancy::of(&group).to_string()
     }
 
     #[test]
@@ -378,11 +347,6 @@ mod tests {
     }
 
     #[test]
-    fn in_flight_writes_do_not_mark_followers_as_behind() {
-        assert_eq!(line(group(&[(None, 12_000), UP, UP], &[])), "one replica may fail");
-    }
-
-    #[test]
     fn lagging_voter_still_counts_toward_majority() {
         let expected = "r3 is unreachable; r2 is far behind; no further replica may fail";
         assert_eq!(line(group(&[LEADER, BEHIND, DOWN], &[])), expected);
@@ -392,26 +356,15 @@ mod tests {
     fn new_leader_excludes_voters_that_have_not_responded_from_failure_tolerance() {
         let expected = "unknown, because r3 has not answered the leader yet";
         assert_eq!(line(group(&[LEADER, UP, NO_DATA], &[])), expected);
-        // For a voter that has not responded yet, a 0.2.0 leader reports its last contact with the
-        // previous leader.
-        let short_log = [(None, 20), (Some(80), 20), (Some(700), 0)];
-        assert_eq!(line(group(&short_log, &[])), expected);
     }
 
     #[test]
     fn raft_failure_tolerance_is_unknown_when_reported_by_a_follower() {
-        let mut seen = group(&[NO_DATA, (None, 9_000), NO_DATA], &[]);
+        let mut seen = group(&[LEADER, (ReplicaState::Unknown, 9_000), NO_DATA], &[]);
         seen.answered_by = 2;
         assert_eq!(line(seen.clone()), "unknown, because r2 answered instead of the leader");
         seen.leader_id = 0;
         assert_eq!(line(seen.clone()), "unknown, because r2 knows no leader");
-        assert_eq!(Redundancy::of(&with_states(seen)).reachable(), None);
-    }
-
-    #[test]
-    fn failure_tolerance_summary_uses_the_replica_states_reported_by_the_leader() {
-        let mut slow = group(&[LEADER, (Some(4_000), 9_000), DOWN], &[]);
-        set_states(&mut slow, Duration::from_secs(20));
-        assert_eq!(line(slow), "r3 is unreachable; no further replica may fail");
+        assert_eq!(Redundancy::of(&seen).reachable(), None);
     }
 }

@@ -4,13 +4,10 @@ use std::time::Duration;
 
 use clap::Args;
 use navarch_client::rpc::AcknowledgeProblem;
-use navarch_fleet::Feature;
 use navarch_proto::api::{AcknowledgeProblemRequest, ProblemInfo};
 use navarch_util::one_line;
 
-use super::{
-    duration, failure::Failure, group::level, invocation::Invocation, output::message_value,
-};
+use super::{duration, failure::Failure, invocation::Invocation, output::message_value};
 
 /// `navarch acknowledge`
 #[derive(Clone, Debug, Args)]
@@ -30,8 +27,6 @@ pub(crate) struct AcknowledgeArguments {
 
 impl AcknowledgeArguments {
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
-        level::require(Feature::Acknowledgments.level(), "`navarch acknowledge`", invocation)
-            .await?;
         let request = AcknowledgeProblemRequest {
             problem: self.problem.clone(),
             reason: self.reason.unwrap_or_default(),

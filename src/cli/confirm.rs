@@ -20,7 +20,7 @@ pub(crate) struct Confirmation {
 
 impl Confirmation {
     /// Returns whether to prompt for confirmation before changing `count` resources. Without a
-    /// terminal there is no prompt, so that scripts written for earlier releases keep working.
+    /// terminal there is no prompt, so that scripts need no flag.
     pub(crate) fn asks(self, count: usize) -> bool {
         count > 1 && !self.yes && io::stdin().is_terminal()
     }

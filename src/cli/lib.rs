@@ -19,7 +19,7 @@
 //! | `typed`, `choices`, `duration`, `time`, `file_argument` | argument parsers |
 //! | `listing`, `watch`, `names` | `--watch` and `-o csv` of lists; warnings about unknown names |
 //! | `confirm` | `--dry-run`, `--yes` and the confirmation prompt |
-//! | `blocking`, `signals`, `telemetry`, `log_filter` | blocking work; signal handling; logging |
+//! | `blocking`, `signals`, `telemetry` | blocking work; signal handling; logging |
 
 mod access;
 mod acknowledge;
@@ -49,7 +49,6 @@ mod incident;
 mod instance;
 mod invocation;
 mod listing;
-mod log_filter;
 mod man_pages;
 mod names;
 mod node;

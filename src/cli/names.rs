@@ -170,11 +170,8 @@ impl<'a> Lookup<'a> {
             self.call::<ListNodes>(nodes).await?.nodes.is_empty().then_some(())?;
             self.call::<ListInstances>(instances).await?.instances.is_empty().then_some(())?;
         }
-        // A group below feature level 3 has no incidents.
-        if matches!(filter, Filter::Provider | Filter::Node | Filter::Gpu)
-            && let Some(page) = self.call::<ListIncidents>(incidents).await
-        {
-            page.incidents.is_empty().then_some(())?;
+        if matches!(filter, Filter::Provider | Filter::Node | Filter::Gpu) {
+            self.call::<ListIncidents>(incidents).await?.incidents.is_empty().then_some(())?;
         }
         self.unless_a_node_has(filter, name, known).await
     }

@@ -4,13 +4,11 @@ use std::time::Duration;
 
 use clap::Args;
 use navarch_client::rpc::PauseFleet;
-use navarch_fleet::Feature;
 use navarch_proto::api::{FleetPause, PauseFleetRequest};
 
 use super::{
     duration,
     failure::Failure,
-    group::level,
     invocation::Invocation,
     output::{Cell, CellStyle, age, message_value},
 };
@@ -49,8 +47,6 @@ impl ResumeArguments {
 
 async fn send(request: PauseFleetRequest, invocation: &mut Invocation) -> Result<(), Failure> {
     let verb = if request.paused { "pause" } else { "resume" };
-    let command = format!("`navarch {verb}`, unlike `navarch pool {verb} POOL`,");
-    level::require(Feature::FleetPause.level(), &command, invocation).await?;
     let answer = invocation.call::<PauseFleet>(&format!("{verb} the fleet"), request).await?;
     for warning in &answer.warnings {
         invocation.printer.warn(warning);

@@ -3,7 +3,6 @@
 use navarch_client::rpc::GetOccupancy;
 use navarch_proto::api::{GetOccupancyRequest, NodeOccupancy};
 use navarch_util::one_line;
-use tonic::Code;
 
 use super::{failure::Failure, invocation::Invocation, output::message};
 
@@ -12,26 +11,22 @@ const BATCH: usize = 10_000;
 /// The maximum number of nodes whose work a dry run prints.
 const MAX_LINES: usize = 20;
 
-/// Returns the occupancy of `nodes`, or `None` if the leader is of a release before 0.4.0.
+/// Returns the occupancy of `nodes`.
 pub(crate) async fn occupancy(
     nodes: &[String],
     invocation: &Invocation,
-) -> Result<Option<Vec<NodeOccupancy>>, Failure> {
-    let (client, mut all) = (invocation.client()?, Vec::new());
+) -> Result<Vec<NodeOccupancy>, Failure> {
+    let mut all = Vec::new();
     for batch in nodes.chunks(BATCH) {
         let request = GetOccupancyRequest { node_ids: batch.to_vec() };
-        match client.call::<GetOccupancy>(request, &invocation.call_options()).await {
-            Ok(answer) => all.extend(answer.message.nodes),
-            Err(error) if error.code() == Code::Unimplemented => return Ok(None),
-            Err(error) => return Err(Failure::from_call("read the nodes' jobs", &error)),
-        }
+        all.extend(invocation.call::<GetOccupancy>("read the nodes' jobs", request).await?.nodes);
     }
-    Ok(Some(all))
+    Ok(all)
 }
 
 /// Prints the jobs that a command would wait for or end.
 pub(crate) async fn print_at_stake(nodes: &[String], invocation: &Invocation) {
-    let Ok(Some(all)) = occupancy(nodes, invocation).await else {
+    let Ok(all) = occupancy(nodes, invocation).await else {
         return message("the leader did not report which jobs are on the nodes");
     };
     let line = |NodeOccupancy { node_id, state, message, .. }: &NodeOccupancy| match state.as_str()

@@ -47,7 +47,7 @@ const QUIET: &str = "aws_config=error,aws_runtime=error";
 ///
 /// Fails if `level` is not a valid filter.
 pub fn start(level: &str, format: LogFormat) -> Result<(), FilterError> {
-    let filter = EnvFilter::try_new(format!("{QUIET},{}", crate::log_filter::translate(level)))
+    let filter = EnvFilter::try_new(format!("{QUIET},{level}"))
         .map_err(|error| FilterError { given: level.to_owned(), reason: error.to_string() })?;
     let color = io::stderr().is_terminal()
         && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());

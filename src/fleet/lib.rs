@@ -125,7 +125,7 @@ pub use level::{HIGHEST_LEVEL, LOWEST_LEVEL, needs_demand, required_level};
 #[doc(hidden)]
 pub use node::coverage::{CoverageState, UNREAD_GPUS_LABEL};
 #[doc(hidden)]
-pub use node::state::NodeState;
+pub use node::{agent_version::OLDEST_AGENT, state::NodeState};
 pub use node::{
     command::{CommandState, NodeCommand},
     liveness::{LastSeen, Liveness, Loss},

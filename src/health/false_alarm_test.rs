@@ -1,5 +1,6 @@
-//! Tests of DCGM events from 0.2.0 agents, and of faults that are reported more than once.
+//! Tests of DCGM's events, and of faults that are reported more than once.
 
+use navarch_agent_protocol::dcgm::Incident;
 use navarch_proto::api::{
     HealthEvent, HealthEventType,
     HealthStatus::{Degraded, Unhealthy},
@@ -19,15 +20,10 @@ fn action(verdict: &Verdict) -> &str {
     &verdict.event.as_ref().unwrap().action
 }
 
-/// Returns the event that a 0.2.0 agent sends when a DCGM health watch reports "Failure".
-fn old_dcgm(text: &str) -> HealthEvent {
-    HealthEvent {
-        event_id: "dcgm".to_owned(),
-        event_type: HealthEventType::DriverError.into(),
-        metrics: [("dcgm_health".to_owned(), "failure".to_owned())].into(),
-        message: format!("DCGM: {text}"),
-        ..HealthEvent::default()
-    }
+/// Returns the events that an agent sends when a DCGM health watch reports "Failure".
+fn dcgm(text: &str) -> Vec<HealthEvent> {
+    let (system, text) = text.split_once(": ").unwrap();
+    Incident::parse(0, system, "failure", text).iter().map(Incident::event).collect()
 }
 
 fn xid(id: &str, code: u32, message: &str) -> HealthEvent {
@@ -41,14 +37,14 @@ fn xid(id: &str, code: u32, message: &str) -> HealthEvent {
 }
 
 #[test]
-fn dcgm_failure_from_old_agent_is_classified_by_its_message() {
+fn dcgm_failure_is_classified_by_its_message() {
     let degraded = [
         ("Internal error: Detected XID 94 for GPU 0", "other-xid"),
         ("NVLINK system: GPU 0's NvLink link 0 is currently down", "nvlink"),
         ("Memory system: Something new happened.", "dcgm-warning"),
     ];
     for (text, rule) in degraded {
-        let verdict = judge("", vec![old_dcgm(text)]);
+        let verdict = judge("", dcgm(text));
         assert_eq!((verdict.overall, &*verdict.rule), (Degraded, rule), "{text}");
     }
     let unhealthy = [
@@ -58,27 +54,23 @@ fn dcgm_failure_from_old_agent_is_classified_by_its_message() {
         ("Driver: GPU 0 fault may have left the OS in an inconsistent state.", "reboot"),
     ];
     for (text, repair) in unhealthy {
-        let verdict = judge("", vec![old_dcgm(text)]);
+        let verdict = judge("", dcgm(text));
         assert_eq!((verdict.overall, action(&verdict)), (Unhealthy, repair), "{text}");
     }
 }
 
 #[test]
-fn configured_xid_actions_apply_to_xids_that_older_agents_report_through_dcgm() {
+fn configured_xid_actions_apply_to_xids_that_agents_report_through_dcgm() {
     let policy =
         include_str!("built_in.yaml").to_owned() + "xid_actions: {94: reboot, 119: none}\n";
-    let verdict = |code| {
-        judge(&policy, vec![old_dcgm(&format!("Internal error: Detected XID {code} for GPU 0"))])
-    };
+    let verdict =
+        |code| judge(&policy, dcgm(&format!("Internal error: Detected XID {code} for GPU 0")));
     assert_eq!((verdict(94).overall, action(&verdict(94))), (Unhealthy, "reboot"));
     assert_eq!(verdict(119).overall, Degraded);
 }
 
 #[test]
 fn node_health_history_counts_a_repeatedly_reported_fault_once() {
-    let dcgm = old_dcgm("Internal error: Detected XID 94 for GPU 0, Detected XID 31 for GPU 0");
-    let verdict = judge("", vec![xid("log", 94, ""), dcgm]);
-    assert_eq!(verdict.reported.iter().map(|event| event.code).collect::<Vec<_>>(), [94, 31]);
     let mut fatal = xid("second", 149, "NETIR Fatal");
     fatal.metrics.insert("repeat_of".to_owned(), "first".to_owned());
     let verdict = judge("", vec![xid("first", 149, "NETIR Nonfatal"), fatal]);

@@ -17,33 +17,12 @@ const MAX_NAME: usize = 128;
 
 /// A parsed policy file whose conditions are not compiled yet.
 pub(super) struct PolicyFile {
-    /// Whether the file has a `version` key. Policy files for the Go implementation omit it and
-    /// default to `v1`.
-    pub(super) names_version: bool,
     /// The value of `metadata.name`, or empty if the file has none.
     pub(super) name: String,
     /// The rules. Empty if the file only extends the built-in policy.
     pub(super) rules: Vec<RuleText>,
     /// Per-XID actions that override NVIDIA's catalog.
     pub(super) xid_actions: XidActions,
-}
-
-impl PolicyFile {
-    /// Checks that 0.1.0 replicas accept the file. The error explains why they would not.
-    pub(super) fn for_first_release(&self) -> Result<(), &'static str> {
-        let sees_action = |rule: &RuleText| {
-            let condition: String = rule.condition.split_whitespace().collect();
-            condition.contains("event.xid") || condition.contains("event[\"xid\"]")
-        };
-        if !self.names_version {
-            Err("version: missing; write `version: v1`")
-        } else if !self.xid_actions.is_empty() || self.rules.iter().any(sees_action) {
-            Err("`xid_actions` and `event.xid` are not supported yet; match XIDs with \
-                 `event.metrics.xid_code`")
-        } else {
-            Ok(())
-        }
-    }
 }
 
 /// A rule as written in the policy file.
@@ -71,7 +50,6 @@ pub(super) fn read(report: &Report, text: &str) -> Option<PolicyFile> {
     let document = parse_document(report, text)?;
     let keys = ["version", "metadata", "xid_actions", "rules"];
     let file = Section::open(report, String::new(), 0..0, &document, &keys)?;
-    let names_version = file.has("version");
     file.choice("version", &["v1"]);
     let metadata = file.section("metadata", &["name", "description"]);
     let name = metadata.and_then(|metadata| {
@@ -81,7 +59,7 @@ pub(super) fn read(report: &Report, text: &str) -> Option<PolicyFile> {
     let xid_actions = read_xid_actions(&file);
     let has_actions = file.free_section("xid_actions").is_some_and(|one| one.entries().count() > 0);
     let rules = if has_actions && !file.has("rules") { Vec::new() } else { read_rules(&file) };
-    Some(PolicyFile { names_version, name: name.unwrap_or_default(), rules, xid_actions })
+    Some(PolicyFile { name: name.unwrap_or_default(), rules, xid_actions })
 }
 
 fn read_xid_actions(file: &Section<'_>) -> XidActions {

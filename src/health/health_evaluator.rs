@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use navarch_fleet::{Feature, FleetState, LogTime, Node};
+use navarch_fleet::{FleetState, LogTime, Node};
 use navarch_host::Mutex;
 use navarch_proto::{api::ReportHealthRequest, fleet::RecordVerdict};
 
@@ -46,7 +46,7 @@ impl HealthEvaluator {
     }
 
     /// Like [`Self::evaluate`], but also returns the proposal that records the verdict for `node`.
-    /// Unlike [`Verdict::proposal`], from feature level 2 it lists every finding of the report and
+    /// Unlike [`Verdict::proposal`], it lists every finding of the report and
     /// withdraws the cloud notices that the report no longer lists.
     ///
     /// # Errors
@@ -62,21 +62,17 @@ impl HealthEvaluator {
     ) -> Result<(Verdict, RecordVerdict), ReportError> {
         let (verdict, events) = self.observe(fleet, report, now, request_id).await?;
         let mut proposal = verdict.clone().proposal(fleet, node, request_id.to_owned());
-        if let Some(events) = events {
-            proposal.lists_notices = report.notices.is_some() && !events.has_dropped_notice;
-            proposal.observations = Observations::of_checks(&report.results).into_vec();
-            proposal.observations.extend(events.into_vec());
-            if !report.results.is_empty() {
-                proposal.machine_facts = node.changed_machine_facts(&report.machine_facts);
-                proposal.coverage = node
-                    .changed_coverage(&report.coverage)
-                    .filter(|_| fleet.supports(Feature::Coverage));
-            }
+        proposal.lists_notices = report.notices.is_some() && !events.has_dropped_notice;
+        proposal.observations = Observations::of_checks(&report.results).into_vec();
+        proposal.observations.extend(events.into_vec());
+        if !report.results.is_empty() {
+            proposal.machine_facts = node.changed_machine_facts(&report.machine_facts);
+            proposal.coverage = node.changed_coverage(&report.coverage);
         }
         Ok((verdict, proposal))
     }
 
-    /// Evaluates a health report. From feature level 2, also returns the individual findings for
+    /// Evaluates a health report. Also returns the individual findings for
     /// its events and cloud notices.
     async fn observe(
         &self,
@@ -84,14 +80,12 @@ impl HealthEvaluator {
         report: &ReportHealthRequest,
         now: LogTime,
         request_id: &str,
-    ) -> Result<(Verdict, Option<Observations>), ReportError> {
+    ) -> Result<(Verdict, Observations), ReportError> {
         let history = fleet.history(&report.node_id).map(|history| &**history);
         let past = ReportContext { history, now: now.max(fleet.log_time()), request_id };
         let policy = self.compiled(fleet).policy;
         let mut report_evaluation = ReportEvaluation::begin(&policy.rules, report, past)?;
-        if fleet.supports(Feature::Operations) {
-            report_evaluation.observe()?;
-        }
+        report_evaluation.observe()?;
         let (max_cost_us, mut spent_us) = (policy.max_cost_us(), 0);
         while report_evaluation.step() {
             spent_us += max_cost_us;

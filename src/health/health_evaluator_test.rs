@@ -10,7 +10,7 @@ fn skewed() -> FleetState {
     let spec =
         FleetSpec { policy_yaml: "version: v9\nrules: []\n".to_owned(), ..FleetSpec::default() };
     let apply = ApplyFleetSpec { spec: Some(spec), ..ApplyFleetSpec::default() };
-    crate::testing::fleet_after(navarch_fleet::HIGHEST_LEVEL, Kind::ApplyFleetSpec(apply))
+    crate::testing::fleet_after(Kind::ApplyFleetSpec(apply))
 }
 
 fn report(results: &[HealthStatus], events: usize) -> ReportHealthRequest {

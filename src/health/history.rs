@@ -94,20 +94,6 @@ impl<'a> History<'a> {
         repeats.count() >= FLOOD_REPEATS
     }
 
-    /// Like [`Self::join`], for an event that a 0.2.0 agent read from DCGM. Such an agent reports
-    /// the same XID several times: from the driver, and whenever DCGM's text changes. The XID is
-    /// therefore counted only if the history does not already contain it for this GPU.
-    pub(super) fn join_from_dcgm(
-        &mut self,
-        position: usize,
-        event: &HealthEvent,
-    ) -> RememberedEvent {
-        let xid = (code(event), event.gpu_index);
-        let mut xids = self.of_kind(HealthEventType::Xid).iter();
-        let known = xids.rfind(|one| one.code != 0 && (one.code, one.gpu_index) == xid).copied();
-        known.unwrap_or_else(|| self.join(position, event))
-    }
-
     /// Returns the events that the report adds to the node's history, limited to the history's
     /// capacity.
     pub(super) fn into_fresh(mut self) -> Vec<RememberedEvent> {

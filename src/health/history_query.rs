@@ -183,7 +183,7 @@ fn read_window(argument: &IdedExpr) -> Result<u64, QueryError> {
     let text = literal(argument, "a window, like \"10m\" or \"24h\"")?;
     let window = parse_duration(text).map_err(|error| (argument.id, error.to_string()))?;
     let window_ms = u64::try_from(window.as_millis()).unwrap_or(u64::MAX);
-    // Reject durations in days, because every replica compiles the policy and 0.2.0 replicas cannot
+    // Reject durations in days, because every replica compiles the policy and those of 0.5 cannot
     // parse them.
     if text.contains('d') {
         let message =

@@ -8,7 +8,7 @@
 //! | `deciding_rule` | the check or rule that determined the result, and its reason |
 //! | `health_evaluator`, `report_evaluation` | [`HealthEvaluator`]: evaluates reports with the fleet's policy, event by event |
 //! | `verdict` | [`Verdict`], [`RuleFailure`] and [`ShadowedRule`] |
-//! | `observations` | the distinct findings of a report, from feature level 2 |
+//! | `observations` | the distinct findings of a report |
 //! | `history_query`, `history` | parses and answers queries such as `history.count(...)`; [`ReportContext`] |
 //! | `bounds`, `cost` | limits on report size and on the worst-case cost of a condition |
 //! | `built_in.yaml` | the default policy |

@@ -43,7 +43,6 @@ static INHERITED: LazyLock<Vec<Rule>> = LazyLock::new(|| {
 pub struct Policy {
     name: String,
     yaml: String,
-    for_first_release: Result<(), &'static str>,
     pub(super) rules: Rules,
 }
 
@@ -77,13 +76,7 @@ impl Policy {
             text => (file_name, text),
         };
         let compile = || Self::compile_here(file_name, text, revision);
-        let mut policy = with_deep_stack("policy-compiler", COMPILER_STACK, compile)??;
-        if yaml.is_empty() {
-            // An empty policy selects each replica's own built-in policy, so it is always
-            // compatible with replicas of release 0.1.0.
-            policy.for_first_release = Ok(());
-        }
-        Ok(policy)
+        with_deep_stack("policy-compiler", COMPILER_STACK, compile)?
     }
 
     /// Compiles a configuration's policy, and replaces `yaml` with the form in which it is stored.
@@ -123,13 +116,11 @@ impl Policy {
         let rules: Vec<Rule> = rules.collect();
         check_cost(&report, &rules, &file.rules);
         report.finish()?;
-        let for_first_release = file.for_first_release();
         let is_catch_all = |rule: &RuleText| !rule.shadow && rule.condition.trim() == "true";
         let inherited: &[Rule] = if file.rules.iter().any(is_catch_all) { &[] } else { &INHERITED };
         Ok(Self {
             name: file.name,
             yaml: text.to_owned(),
-            for_first_release,
             rules: Rules {
                 all: rules,
                 inherited,
@@ -148,7 +139,6 @@ impl Policy {
         Self {
             name: "unusable".to_owned(),
             yaml: String::new(),
-            for_first_release: Ok(()),
             rules: Rules {
                 all: Vec::new(),
                 inherited: &INHERITED,
@@ -161,19 +151,13 @@ impl Policy {
         }
     }
 
-    /// Checks that 0.1.0 replicas accept the policy. The error explains why they would not.
-    #[doc(hidden)]
-    pub fn for_first_release(&self) -> Result<(), &'static str> {
-        self.for_first_release
-    }
-
     /// Returns `metadata.name` from the policy file.
     pub fn name(&self) -> &str {
         &self.name
     }
 
     /// Returns the policy as a file with all its rules. A file that has only `xid_actions` is stored
-    /// in this form, because replicas of earlier releases would otherwise ignore every fault.
+    /// in this form, so that every replica applies the same rules to it.
     pub fn yaml(&self) -> &str {
         &self.yaml
     }

@@ -226,13 +226,11 @@ fn health_report_with_too_many_events_or_metrics_or_an_oversized_event_is_reject
     assert!(matches!(refused, ReportError::EventTooLarge { position: 0, .. }));
 }
 
-/// Policy files for the Go implementation have no `version`, but 0.1.0 replicas require one.
+/// Policy files for the Go implementation have no `version`.
 #[test]
-fn health_policy_without_version_compiles_but_is_incompatible_with_release_0_1_0() {
+fn health_policy_without_version_compiles() {
     let rules = "rules:\n  - {name: a, condition: 'true', result: healthy}\n";
-    let versions = [rules.to_owned(), format!("version: v1\n{rules}")]
-        .map(|text| Policy::compile(&text, 0).unwrap().for_first_release().is_ok());
-    assert_eq!(versions, [false, true]);
+    assert!(Policy::compile(rules, 0).is_ok());
 }
 
 #[test]
@@ -350,12 +348,6 @@ fn xid_actions_in_health_policy_are_validated_and_override_the_built_in_actions(
         let error = policy(actions).unwrap_err().to_string();
         assert!(error.contains(expected), "{error}");
     }
-    assert!(policy("").unwrap().for_first_release().is_err(), "0.1.0 does not know `event.xid`");
-    assert_eq!(
-        Policy::compile("", 0).unwrap().for_first_release(),
-        Ok(()),
-        "0.1.0 uses its own built-in policy"
-    );
     let typo_error = Policy::compile(&rule.replace("action", "acton"), 0).unwrap_err().to_string();
     assert!(typo_error.contains("unknown field `event.xid.acton`"), "{typo_error}");
 }
@@ -381,7 +373,6 @@ fn file_with_only_xid_actions_changes_those_xids_and_keeps_the_built_in_rules() 
         let mut stored = text.to_owned();
         let policy = Policy::complete(&mut stored).unwrap();
         assert!(policy.rule_names().eq(built_in.rule_names()) && policy.warning().is_none());
-        // Earlier releases require `rules`.
         assert!(stored.contains("\nrules:\n"), "{stored}");
         let reloaded = Policy::compile(&stored, 0).unwrap();
         assert_eq!((reloaded.yaml(), reloaded.name()), (stored.as_str(), policy.name()));

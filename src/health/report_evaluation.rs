@@ -1,4 +1,3 @@
-use navarch_agent_protocol::dcgm::upgrade_dcgm_event;
 use navarch_fleet::limits::MAX_FINDINGS;
 use navarch_proto::{
     api::{HealthEvent, HealthStatus, ReportHealthRequest},
@@ -24,9 +23,6 @@ pub(super) struct ReportEvaluation<'a> {
     evaluation: Evaluation,
     /// Index of the next event in the report.
     next: usize,
-    /// The events that still have to be evaluated after splitting a 0.2.0 agent's combined DCGM
-    /// event.
-    upgraded: std::vec::IntoIter<HealthEvent>,
     /// The cloud notices that have not been evaluated yet.
     notices: std::slice::Iter<'a, HealthEvent>,
 }
@@ -40,19 +36,10 @@ impl<'a> ReportEvaluation<'a> {
     ) -> Result<Self, ReportError> {
         bounds::check(report)?;
         let (history, evaluation) = (History::new(past, &rules.queries), Evaluation::default());
-        Ok(Self {
-            rules,
-            report,
-            past,
-            history,
-            evaluation,
-            next: 0,
-            upgraded: Vec::new().into_iter(),
-            notices: [].iter(),
-        })
+        Ok(Self { rules, report, past, history, evaluation, next: 0, notices: [].iter() })
     }
 
-    /// Enables the behavior of feature level 2: collecting individual findings, and evaluating the
+    /// Makes the evaluation collect individual findings, and include the
     /// report's list of cloud notices. Fails if that list exceeds a size limit.
     pub(super) fn observe(&mut self) -> Result<(), ReportError> {
         let notices = self.report.notices.as_ref().map_or(&[][..], |set| &set.events);
@@ -64,25 +51,15 @@ impl<'a> ReportEvaluation<'a> {
 
     /// Returns the individual findings for the report's events and cloud notices, if
     /// [`Self::observe`] enabled collecting them.
-    pub(super) fn take_observations(&mut self) -> Option<Observations> {
-        self.evaluation.observations.take()
+    pub(super) fn take_observations(&mut self) -> Observations {
+        self.evaluation.observations.take().unwrap_or_default()
     }
 
     /// Evaluates the next event. Returns `false` if no events remain.
     pub(super) fn step(&mut self) -> bool {
-        if let Some(event) = self.upgraded.next() {
-            let current = self.history.join_from_dcgm(self.next - 1, &event);
-            self.evaluation.evaluate(self.rules, &event, &self.history, current);
-            return true;
-        }
         let Some(event) = self.report.events.get(self.next) else { return self.step_notice() };
-        match upgrade_dcgm_event(event) {
-            Some(events) => self.upgraded = events.into_iter(),
-            None => {
-                let current = self.history.join(self.next, event);
-                self.evaluation.evaluate(self.rules, event, &self.history, current);
-            }
-        }
+        let current = self.history.join(self.next, event);
+        self.evaluation.evaluate(self.rules, event, &self.history, current);
         self.next += 1;
         true
     }

@@ -57,7 +57,7 @@ fn raft_proposal_for_health_result_lists_rule_errors_and_matches_of_shadow_mode_
 
     let request = Some(RegisterNodeRequest { node_id: "n".to_owned(), ..Default::default() });
     let register = Kind::RegisterNode(RegisterNode { request, ..Default::default() });
-    let fleet = crate::testing::fleet_after(navarch_fleet::HIGHEST_LEVEL, register);
+    let fleet = crate::testing::fleet_after(register);
     let verdict = judge(
         "  - {name: trial, condition: 'true', result: unhealthy, shadow: true}\n  \
            - {name: failing, condition: 'event.metrics.absent > 1', result: degraded}\n",

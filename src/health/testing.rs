@@ -1,12 +1,12 @@
 //! Fleet states for this crate's tests.
 
-use navarch_fleet::{ENVELOPE_FORMAT, FleetState};
+use navarch_fleet::{ENVELOPE_FORMAT, FleetState, HIGHEST_LEVEL};
 use navarch_proto::fleet::{Envelope, Proposal, SetLevel, proposal::Kind};
 use prost::Message as _;
 
-/// Returns a fleet at feature level `level` that has applied `kind`.
-pub(crate) fn fleet_after(level: u32, kind: Kind) -> FleetState {
-    let raises = (1..=level).map(|level| Kind::SetLevel(SetLevel { level }));
+/// Returns a fleet that has applied `kind`.
+pub(crate) fn fleet_after(kind: Kind) -> FleetState {
+    let raises = (1..=HIGHEST_LEVEL).map(|level| Kind::SetLevel(SetLevel { level }));
     let mut fleet = FleetState::default();
     for (index, kind) in (1..).zip(raises.chain([kind])) {
         let (format, proposal) = (ENVELOPE_FORMAT, Some(Proposal { kind: Some(kind) }));

@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use navarch_fleet::{Feature, FleetState, Node, RememberedEvent, RuleNoticeKey};
+use navarch_fleet::{FleetState, Node, RememberedEvent, RuleNoticeKey};
 use navarch_proto::{
     api::{DecidingEvent, HealthCheckResult, HealthStatus},
     fleet::{HealthFinding, RecordVerdict, ReportedEvent, RuleRemark, RuleRemarkKind},
@@ -45,22 +45,8 @@ impl Verdict {
     /// Builds the proposal that records this verdict for `node`. `request_id` is the health
     /// report's request ID. The proposal has only the findings that the verdict names; see
     /// [`HealthEvaluator::evaluate_with_proposal`](crate::HealthEvaluator::evaluate_with_proposal).
-    pub fn proposal(
-        mut self,
-        fleet: &FleetState,
-        node: &Node,
-        request_id: String,
-    ) -> RecordVerdict {
+    pub fn proposal(self, fleet: &FleetState, node: &Node, request_id: String) -> RecordVerdict {
         let remarks = self.remarks(fleet, node);
-        if !fleet.supports(Feature::Repairs) {
-            // At feature level 0, clear each event's repair action and interruption time, because
-            // replicas of 0.1.0 do not store them.
-            let others = self.also.iter_mut().filter_map(|finding| finding.event.as_mut());
-            self.event.iter_mut().chain(others).for_each(|event| {
-                event.action.clear();
-                event.leaves_at = None;
-            });
-        }
         RecordVerdict {
             node_id: node.id.as_str().to_owned(),
             verdict: self.overall.into(),

@@ -52,7 +52,7 @@ impl NotificationTargets {
         if spec.r#type == CUSTOM {
             let Some(custom) = custom.cloned() else {
                 return Err(NotifyError::Failed(
-                    "server.notifier is of type custom, but the leader's binary has no custom \
+                    "server.scheduler is of type custom, but the leader's binary has no custom \
                      notifier; run a binary that has one on every replica, or set another type"
                         .to_owned(),
                 ));

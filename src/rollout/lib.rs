@@ -30,9 +30,6 @@ pub type IsBusy<'a> = &'a dyn Fn(&Node) -> Option<bool>;
 
 /// Returns the proposals that move all rollouts forward now.
 pub fn plan(fleet: &FleetState, now: Now, is_busy: IsBusy<'_>) -> Vec<Kind> {
-    if !fleet.has_operations() {
-        return Vec::new();
-    }
     // Outdated drift rollouts are canceled first. Otherwise they could skip their remaining nodes
     // and be reported as completed.
     let of_drift = drift::plan(fleet, now.fleet);

@@ -123,8 +123,8 @@ fn job_notes(
 ) -> Vec<String> {
     let how_many = |test: &dyn Fn(&Node) -> bool| expected.iter().filter(|node| test(node)).count();
     let mut notes = Vec::new();
-    // Even older agents wait for idle GPUs before a reset or reboot, so only host repairs and
-    // terminations can kill jobs that Navarch does not know about.
+    // A reset or reboot waits for idle GPUs, so only host repairs and terminations can kill jobs
+    // that Navarch does not know about.
     let is_blind = |node: &Node| {
         rollout.goal() >= Step::RepairHost
             && !fleet.has_system_witness(node)
@@ -150,8 +150,8 @@ fn job_notes(
     }
     if let blind @ 1.. = how_many(&is_blind) {
         notes.push(format!(
-            "any jobs on {} will be killed, because there is no workload system, and agents of \
-             0.2.0 or earlier do not report jobs",
+            "any jobs on {} will be killed, because there is no workload system, and their agents \
+             do not report jobs",
             nodes(blind)
         ));
     }

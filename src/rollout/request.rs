@@ -268,6 +268,11 @@ pub(crate) fn obstacle(fleet: &FleetState, rollout: &Rollout, node: &Node) -> Op
             Some(format!("pool {} is being removed; narrow the selection", pool.name))
         }
         (_, Some(restriction)) => Some(restriction.with_remedy(navarch_fleet::Mode::Repair)),
+        _ if matches!(rollout.goal(), Step::ResetGpu | Step::Reboot)
+            && node.has_outdated_agent() =>
+        {
+            Some("the agent is too old for this action; upgrade it first".to_owned())
+        }
         _ => fleet.unsuitability(rollout, node),
     }
 }

@@ -47,12 +47,6 @@ async fn propose(store: FleetStore, spec: FleetSpec, replica: String) {
             let proposed = store.propose(Kind::ApplyFleetSpec(apply), &author, deadline).await;
             match proposed {
                 Ok(_) => return,
-                // Retry if the initial configuration needs a higher feature level. A new group
-                // raises its level as soon as all replicas respond.
-                Err(ProposeError::Rejected { index: 0, rejection }) => {
-                    let reason = rejection.message;
-                    tracing::info!(reason, "waiting to apply the initial configuration");
-                }
                 Err(ProposeError::Rejected { rejection, .. }) => {
                     tracing::error!(
                         reason = rejection.message,

@@ -26,6 +26,7 @@ mod membership;
 mod nodes;
 mod nvml;
 mod operator_output;
+mod outdated_agents;
 mod peers;
 mod pools;
 mod queue;

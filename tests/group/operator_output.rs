@@ -36,7 +36,7 @@ async fn start(turn: &Turn) -> Group {
     let group = Group::start(&turn.host, group()).await.unwrap();
     at_highest_level(turn, &group).await;
     for rack in ["7", "8"] {
-        let labels = [("rack", rack), ("navarch.agent", "0.3.0"), ("navarch.programs", "x")];
+        let labels = [("rack", rack), ("navarch.agent", "0.5.0"), ("navarch.programs", "x")];
         let labels = labels.map(|(key, value)| (key.to_owned(), value.to_owned())).into();
         let node = RegisterNodeRequest {
             node_id: format!("n{rack}"),

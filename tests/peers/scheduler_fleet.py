@@ -223,7 +223,7 @@ class Testbed:
         pool = documented_pool(scheduler.page, scheduler.begin())
         # The fake cloud runs no user data: `Machines` boots the machines.
         del pool["join_script_file"]
-        # Earlier releases, which some tests start, read only the two keys that `scheduler` combines.
+        # The tests use the two keys that `scheduler` combines, which must still load.
         pool["workload"] = pool.pop("scheduler")
         pool["notifier"] = {key: pool["workload"].pop(key) for key in ("type", pool["workload"]["type"])}
         # The tests end their jobs themselves, also one whose GPU has failed.

@@ -125,7 +125,7 @@ def command_line(group: DevGroup, device_url: str) -> None:
 
 def in_browser(group: DevGroup, browser: Browser) -> None:
     def register(number: int) -> None:
-        labels = {"pool": "training", "navarch.agent": "0.3.0", "navarch.repair": "reboot", "rack": str(number // 20)}
+        labels = {"pool": "training", "navarch.agent": "0.5.0", "navarch.repair": "reboot", "rack": str(number // 20)}
         metadata = {"labels": labels, "bootId": "1", "internalIp": f"192.0.2.{number % 250}"}
         group.call("ControlPlaneService/RegisterNode", {"nodeId": f"gpu-{number}", "metadata": metadata, "gpus": [{"uuid": f"GPU-{number}"}]})
 

@@ -100,6 +100,8 @@ named_enum! {
         HealthRule = "health-rule",
         /// Agents cannot read a source of health data.
         BlindSpot = "blind-spot",
+        /// Agents are too old to get commands.
+        OutdatedAgent = "outdated-agent",
         /// A controller keeps failing.
         Controller = "controller",
         /// The last backup is old.

@@ -79,6 +79,7 @@ impl ProblemKind {
             Self::Rollout => (Warning, "Failures have stopped a rollout"),
             Self::HealthRule => (Warning, "Health rule fails"),
             Self::BlindSpot => (Warning, "Health data cannot be read"),
+            Self::OutdatedAgent => (Warning, "Agents need an upgrade"),
             Self::Controller => (Warning, "Controller keeps failing"),
             Self::Backup => (Warning, "Last backup is old"),
             Self::Budget => (Warning, "Cost budget threshold is reached"),

@@ -1,5 +1,5 @@
 use navarch_agent_protocol::command_failure;
-use navarch_fleet::{Feature, limits::MAX_OUTPUT_BYTES};
+use navarch_fleet::limits::MAX_OUTPUT_BYTES;
 use navarch_proto::{
     api::{AckCommandRequest, AckCommandResponse, CommandResult},
     fleet::{AcknowledgeCommand, proposal::Kind},
@@ -25,13 +25,10 @@ pub(crate) async fn ack_command(
         )));
     }
     let author = agent_author(&request.node_id);
-    let level = call.api.store.view().fleet.level();
-    let could_not_run = could_not_run(level, &request);
+    let could_not_run = request.could_not_run && request.result() == CommandResult::Failed;
     let acknowledge = AcknowledgeCommand {
         could_not_run,
-        program_started: could_not_run
-            && Feature::TypedReasons.is_in(level)
-            && command_failure::program_started(&request.error),
+        program_started: could_not_run && command_failure::program_started(&request.error),
         node_id: request.node_id,
         command_id: request.command_id,
         result: request.result,
@@ -42,42 +39,8 @@ pub(crate) async fn ack_command(
     Ok(Answer { message: AckCommandResponse { acknowledged: true }, index: committed.index })
 }
 
-/// Returns whether a command failed because it could not run. Agents of earlier releases do not set
-/// `could_not_run`, so the error text and output are also examined.
-fn could_not_run(level: u32, request: &AckCommandRequest) -> bool {
-    Feature::CouldNotRun.is_in(level)
-        && request.result() == CommandResult::Failed
-        && (request.could_not_run
-            || command_failure::could_not_run(&request.error, &request.output))
-}
-
 /// Truncates command output to the maximum size that the Raft log stores.
 fn truncate_output(mut text: String) -> String {
     truncate(&mut text, MAX_OUTPUT_BYTES);
     text
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn node_command_that_could_not_run_counts_as_an_ordinary_failure_below_feature_level_2() {
-        use CommandResult::{Failed, Succeeded};
-        for (level, result, flag, error, expected) in [
-            (2, Failed, true, "", true),
-            (2, Failed, false, "exit status: 75", true),
-            (2, Failed, false, "exit status: 1", false),
-            (2, Succeeded, true, "exit status: 75", false),
-            (1, Failed, true, "exit status: 75", false),
-        ] {
-            let request = AckCommandRequest {
-                result: result.into(),
-                could_not_run: flag,
-                error: error.to_owned(),
-                ..AckCommandRequest::default()
-            };
-            assert_eq!(could_not_run(level, &request), expected, "level {level}: {request:?}");
-        }
-    }
 }

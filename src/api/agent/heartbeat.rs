@@ -9,7 +9,7 @@ use navarch_store::liveness::interval_hint_ms;
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt as _};
 
-use super::unchanged_reports::health_version;
+use super::{poll_commands::deliverable, unchanged_reports::health_version};
 use crate::{
     auth::principal::agent_author,
     call::{Answer, Call, register_after, require_node_id},
@@ -76,13 +76,13 @@ pub(crate) async fn heartbeat(
         },
         reconnect: is_balanced && call.api.rebalancer.note(call.context.forwarded_by),
         has_commands: call.context.address_count > 0
-            && view.fleet.commands_for_agent(node.id.as_str()).next().is_some(),
+            && deliverable(&view.fleet, node.id.as_str()).next().is_some(),
         wanted_evidence: view.fleet.wanted_evidence(node, call.now()),
     };
     Ok(Answer { message, index })
 }
 
-/// Returns the error on which current agents register again. Older agents never do, so after a
+/// Returns the error on which agents register again. Go daemons never do, so after a
 /// snapshot restore their IDs are recorded and shown in `navarch status`.
 fn unknown_node(call: &Call, fleet: &FleetState, id: &str) -> Status {
     if fleet.adoption().is_some() {
@@ -115,8 +115,8 @@ fn report_interval_ms(fleet: &FleetState) -> u32 {
     u32::try_from(stretched.max(REPORT_INTERVAL_MS)).unwrap_or(u32::MAX)
 }
 
-/// Fails with `not_found` if the agent must register again to supply what a lower feature level
-/// omitted. Go daemons and agents of 0.1.0 have nothing to supply, and report no address count.
+/// Fails with `not_found` if the agent must register again to supply what an earlier release
+/// did not store. Go daemons have nothing to supply, and report no address count.
 fn require_complete_registration(
     call: &Call,
     fleet: &FleetState,

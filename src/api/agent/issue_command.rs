@@ -1,16 +1,12 @@
 use std::{collections::BTreeMap, sync::Arc};
 
-use bytes::Bytes;
-use navarch_fleet::{
-    FleetState, LIFECYCLE_LEVEL, LogTime, MemberState, Rollout, RolloutId, SchedulingState, Step,
-};
+use navarch_fleet::{FleetState, LogTime, MemberState, Rollout, RolloutId, SchedulingState, Step};
 use navarch_proto::{
     api::{IssueCommandRequest, IssueCommandResponse, NodeCommandType},
     fleet::{
         AdvanceRollout, CordonNode, DrainNode, QueueCommand, UncordonNode, advance_rollout::Skip,
         proposal::Kind,
     },
-    frame,
 };
 use navarch_store::Author;
 use tonic::{Code, Status};
@@ -109,15 +105,6 @@ fn waiting_turn(fleet: &FleetState, kind: &Kind, actor: &str) -> Option<WaitingT
     Some(WaitingTurn { rollout, skip: Kind::AdvanceRollout(skip), is_in_service })
 }
 
-/// Returns the feature level that a command needs. A leader of an earlier release would ignore a
-/// cordon's expiry.
-pub(crate) fn level_of_command(frame: &Bytes) -> u32 {
-    let expires = frame::decode::<IssueCommandRequest>(frame.clone()).is_ok_and(|request| {
-        request.command_type() == NodeCommandType::Cordon && request.parameters.contains_key("for")
-    });
-    if expires { LIFECYCLE_LEVEL } else { 0 }
-}
-
 fn proposal(request: IssueCommandRequest, command_id: String, now_ms: u64) -> Result<Kind, Status> {
     let command_type = request.command_type;
     let known = NodeCommandType::try_from(command_type).unwrap_or_default();
@@ -205,13 +192,9 @@ mod tests {
     }
 
     #[test]
-    fn cordon_with_a_duration_expires_and_requires_feature_level_2() {
-        let level =
-            |request: &IssueCommandRequest| level_of_command(&frame::encode(request).unwrap());
+    fn cordon_with_a_duration_expires() {
         let mut cordon = request(NodeCommandType::Cordon.into(), None);
-        assert_eq!(level(&cordon), 0);
         cordon.parameters.insert("for".to_owned(), "4h".to_owned());
-        assert_eq!(level(&cordon), 2);
         let kind = proposal(cordon, String::new(), 1_000).unwrap();
         let Kind::CordonNode(cordon) = kind else { panic!("{kind:?}") };
         assert_eq!(cordon.until_ms, 1_000 + 4 * 3_600_000);

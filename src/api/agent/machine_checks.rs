@@ -2,7 +2,7 @@
 //! pool's configuration, and from the hardware that the majority of similar nodes in the pool have.
 
 use navarch_agent_protocol::machine_checks::{Action, COMPONENT, HOLD, REPAIR, Rule, problem};
-use navarch_fleet::{Feature, FleetState, Node};
+use navarch_fleet::{FleetState, Node};
 use navarch_proto::api::{
     GetMachineChecksRequest, GetMachineChecksResponse, HealthCheckResult, HealthStatus,
     MachineChecks, ReportHealthRequest,
@@ -24,8 +24,7 @@ pub(crate) async fn get_machine_checks(
     Ok(Answer { message: settings(&call.api, &view.fleet, node), index: view.index })
 }
 
-/// Returns a hash of a node's machine check settings, by which the agent detects changes. Returns 0
-/// if the replica group does not accept machine checks.
+/// Returns a hash of a node's machine check settings, by which the agent detects changes.
 pub(super) fn digest(api: &Api, node_id: &str) -> u64 {
     let fleet = api.store.view().fleet;
     fleet.node(node_id).map_or(0, |node| settings(api, &fleet, node).digest)
@@ -36,24 +35,14 @@ pub(super) fn clock_rule(fleet: &FleetState, node: &Node) -> Rule {
     Rule::of(CLOCK, of_pool(fleet, node).unwrap_or(&MachineChecks::default()))
 }
 
-/// Adds the leader's `clock` check to a report of machine checks. Below feature level 2, removes
-/// the machine check results instead, because a result that should only make the node temporarily
-/// unschedulable would count as a fault.
+/// Adds the leader's `clock` check to a report of machine checks.
 pub(super) fn complete(api: &Api, report: &mut ReportHealthRequest) {
     let fleet = api.store.view().fleet;
     let pool = fleet.node(&report.node_id).and_then(|node| of_pool(&fleet, node));
-    if let Some(pool) = pool.filter(|_| fleet.supports(Feature::MachineChecks)) {
+    if let Some(pool) = pool {
         report.results.iter_mut().for_each(|result| limit_action(pool, result));
     }
-    if !fleet.supports(Feature::MachineChecks) {
-        let is_machine_check = |one: &HealthCheckResult| {
-            [HOLD, REPAIR].iter().any(|key| one.details.contains_key(*key))
-                && one.details.contains_key(COMPONENT)
-        };
-        report.results.retain(|one| !is_machine_check(one));
-    } else if let Some(node) =
-        fleet.node(&report.node_id).filter(|_| !report.machine_facts.is_empty())
-    {
+    if let Some(node) = fleet.node(&report.node_id).filter(|_| !report.machine_facts.is_empty()) {
         let rule = clock_rule(&fleet, node);
         report.results.extend(api.clock_skews.check(&report.node_id, fleet.node_count(), rule));
     }
@@ -81,9 +70,6 @@ fn of_pool<'a>(fleet: &'a FleetState, node: &Node) -> Option<&'a MachineChecks> 
 }
 
 pub(super) fn settings(api: &Api, fleet: &FleetState, node: &Node) -> GetMachineChecksResponse {
-    if !fleet.supports(Feature::MachineChecks) {
-        return GetMachineChecksResponse::default();
-    }
     let majority = api.majorities.of(fleet, node, api.store.log_time_ms());
     let mut settings =
         GetMachineChecksResponse { checks: of_pool(fleet, node).cloned(), majority, digest: 0 };

@@ -8,8 +8,9 @@ mod duplicate_node;
 mod get_instance;
 mod get_node;
 mod get_node_commands;
-pub(super) mod gpu_driver;
+mod gpu_driver;
 mod heartbeat;
+pub(super) mod incomplete_registrations;
 mod issue_command;
 mod list_instances;
 mod list_nodes;
@@ -33,7 +34,7 @@ pub(super) use self::{
     get_node::get_node,
     get_node_commands::get_node_commands,
     heartbeat::heartbeat,
-    issue_command::{issue_command, level_of_command},
+    issue_command::issue_command,
     list_instances::list_instances,
     list_nodes::list_nodes,
     machine_checks::get_machine_checks,

@@ -1,4 +1,4 @@
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 use navarch_agent_protocol::{STOP_REASON, permit::Permit};
 use navarch_analysis::{CommandPermit, command_permit};
@@ -37,7 +37,7 @@ pub(crate) async fn poll_commands(
         let view = api.store.view();
         let mut index = view.index;
         needs_quorum |= view.fleet.node(node_id).is_none()
-            || view.fleet.commands_for_agent(node_id).next().is_some();
+            || deliverable(&view.fleet, node_id).next().is_some();
         // The agent's next heartbeat may be far away, and a drain waits for its GPU processes.
         if !was_asked && !needs_quorum && is_asked(&view.fleet) {
             let message = PollCommandsResponse { commands: Vec::new(), wants_heartbeat: true };
@@ -68,6 +68,21 @@ pub(crate) async fn poll_commands(
     }
 }
 
+/// Returns the open commands that the node's agent may get. Of Navarch's own commands, an outdated
+/// agent gets only a rollout's program and its wait for idle GPUs, with which it is upgraded, and
+/// those that it already has, so that it learns when to stop. The others expire as not run.
+pub(super) fn deliverable<'a>(
+    fleet: &'a FleetState,
+    node_id: &'a str,
+) -> impl Iterator<Item = &'a Arc<NodeCommand>> {
+    fleet.commands_for_agent(node_id).filter(move |command| {
+        command.state != CommandState::Queued
+            || !command.actor.starts_with("controller:")
+            || command.parameters.get("for").is_some_and(|purpose| purpose == "rollout")
+            || fleet.node(node_id).is_none_or(|node| !node.has_outdated_agent())
+    })
+}
+
 /// Returns how long before the caller's deadline an empty response is sent.
 fn margin(timeout: Duration) -> Duration {
     Duration::from_millis(500).clamp(timeout / 60, timeout / 10)
@@ -94,7 +109,7 @@ async fn confirmed_commands(
     if principal.role().is_none() && secrets_of(&view.fleet, node_id) != secrets {
         return Err(Status::aborted("the node's secret changed during the poll; poll again"));
     }
-    let open = || view.fleet.commands_for_agent(node_id);
+    let open = || deliverable(&view.fleet, node_id);
     let commands: Vec<_> =
         open().map(|command| to_message(&view.fleet, command, call.now())).collect();
     if !commands.is_empty() {
@@ -120,7 +135,7 @@ pub(crate) fn to_message(
     let (permit, ends_wait) = match command_permit(fleet, command, now) {
         None => return message,
         Some(CommandPermit::Refused(reason)) => {
-            // An agent of 0.2.0 ignores the reason, and must at least end no job.
+            // An agent that already waits for processes must not count a deadline of its own.
             Permit::IfIdle { may_be_blind: false }.write_as_wait(false, parameters);
             parameters.insert(STOP_REASON.to_owned(), reason);
             return message;

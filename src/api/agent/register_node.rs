@@ -1,6 +1,6 @@
-use navarch_fleet::{Feature, FleetState, Node, POOL_LABEL};
+use navarch_fleet::{FleetState, Node, POOL_LABEL};
 use navarch_proto::{
-    api::{NodeConfig, RegisterNodeRequest, RegisterNodeResponse},
+    api::{GpuInfo, NodeConfig, RegisterNodeRequest, RegisterNodeResponse},
     fleet::{RegisterNode, Settings, proposal::Kind},
 };
 use navarch_store::liveness::interval_hint_ms;
@@ -13,7 +13,6 @@ use crate::{
         principal::{Principal, agent_author},
     },
     call::{Answer, Call, require_node_id},
-    compat::incomplete_registrations::{accept_gpu_identity, stores_whole_registration},
 };
 
 /// Creates or updates a node's record and returns the agent's configuration.
@@ -36,16 +35,15 @@ pub(crate) async fn register_node(
     if let Some(node) = known {
         node_secret::check_replacement(&call, &fleet, node, &request)?;
     }
-    let secret_accepted = stores_whole_registration(&fleet) && offers_secret(&call, &request);
-    let is_incomplete = omit_unstorable(&call, &fleet, &mut request);
-    let gpu_identity_accepted = accept_gpu_identity(&fleet, &mut request.gpus);
+    let secret_accepted = offers_secret(&call, &request);
+    let gpu_identity_accepted = request.gpus.iter().any(GpuInfo::has_identity);
     if !secret_accepted {
         request.secret_hash.clear();
     }
     let author = agent_author(&request.node_id);
     require_same_pool(&call, known, &mut request)?;
     gpu_driver::keep_earlier_count(known, &mut request);
-    let needs_waiver = check_readmission(&call, &fleet, known, &request)?;
+    check_readmission(&call, &fleet, known, &request)?;
     let node_id = request.node_id.clone();
     let has_secret = known.is_some_and(|node| node.secret.is_some());
     let is_new_secret = call.context.principal.node_id().is_none();
@@ -58,17 +56,14 @@ pub(crate) async fn register_node(
     // Drop the copy-on-write snapshot of the fleet state before proposing the registration, so that
     // the state machine need not copy the data that it changes.
     drop(fleet);
-    let committed = match needs_waiver {
-        true => call.propose_as("", Kind::RegisterNode(register), &author).await?,
-        false => call.propose(Kind::RegisterNode(register), &author).await?,
-    };
+    let committed = call.propose(Kind::RegisterNode(register), &author).await?;
     if is_new_secret {
         call.api.liveness.refused_agents().forget(&node_id);
     }
     let fleet = call.api.store.view().fleet;
     let node = fleet.node(&node_id);
     if let Some(node) = node {
-        call.api.dispatch.incomplete_registrations.record(&fleet, node, is_incomplete);
+        call.api.dispatch.incomplete_registrations.record(&fleet, node);
     }
     let expected_gpus = node.map_or(0, |node| fleet.expected_gpus(node));
     let machine_checks_digest =
@@ -126,7 +121,7 @@ fn add_instance_identity(
 ) -> Result<(), Status> {
     if let Some(instance_id) = call.context.principal.instance_id() {
         join_proof::apply_instance_identity(fleet, instance_id, request);
-        require_storable_secret(fleet, request)?;
+        require_secret(request)?;
     } else if let Some(node) = known.filter(|node| !node.is_gone())
         && let Some(instance_id) = &node.instance_id
         && join_proof::has_launch_credential(fleet, &request.node_id)
@@ -161,33 +156,14 @@ fn add_instance_location(
 
 /// Checks that an agent with a join credential gets a node secret, because the credential permits
 /// no call other than the registration.
-fn require_storable_secret(
-    fleet: &FleetState,
-    request: &RegisterNodeRequest,
-) -> Result<(), Status> {
+fn require_secret(request: &RegisterNodeRequest) -> Result<(), Status> {
     if request.secret_hash.is_empty() {
         return Err(Status::invalid_argument(
             "a join credential is valid for only one registration: start the agent with \
              --state-dir so that it can store a node secret",
         ));
     }
-    if !stores_whole_registration(fleet) {
-        return Err(Status::failed_precondition(
-            "a join credential needs feature level 1, which stores node secrets; the agent will \
-             retry, and `navarch replica level` shows when the level rises",
-        ));
-    }
     Ok(())
-}
-
-/// Omits the boot ID at feature level 0, because replicas that run 0.1.0 would drop it from the log
-/// entry. Returns whether a higher level would store more: the boot ID or the node's secret.
-fn omit_unstorable(call: &Call, fleet: &FleetState, request: &mut RegisterNodeRequest) -> bool {
-    if stores_whole_registration(fleet) {
-        return false;
-    }
-    let boot_id = request.metadata.as_mut().map(|metadata| std::mem::take(&mut metadata.boot_id));
-    boot_id.is_some_and(|id| !id.is_empty()) || offers_secret(call, request)
 }
 
 /// Returns whether the secret hash in the request becomes the node's credential. Agents that use an
@@ -196,19 +172,17 @@ fn offers_secret(call: &Call, request: &RegisterNodeRequest) -> bool {
     call.context.principal.role().is_none() && !request.secret_hash.is_empty()
 }
 
-/// Checks that a join token covers a node that was reset. Returns whether the leader itself must
-/// readmit the node, by proposing the registration without that token: below the level of
-/// [`Feature::Readmission`], the state machine readmits only the nodes of pool-scoped tokens.
+/// Checks that a join token covers a node that was reset.
 fn check_readmission(
     call: &Call,
     fleet: &FleetState,
     known: Option<&Node>,
     request: &RegisterNodeRequest,
-) -> Result<bool, Status> {
+) -> Result<(), Status> {
     let token = fleet.token(call.context.principal.token_id()).filter(|one| one.join.is_some());
-    let Some((token, node)) = token.zip(known) else { return Ok(false) };
+    let Some((token, node)) = token.zip(known) else { return Ok(()) };
     if request.secret_hash.is_empty() || !fleet.awaits_readmission(node) {
-        return Ok(false);
+        return Ok(());
     }
     if !fleet.readmits(token, node, request) {
         return Err(Status::already_exists(format!(
@@ -217,7 +191,7 @@ fn check_readmission(
             node.id, token.name
         )));
     }
-    Ok(token.scope.is_all() && !fleet.supports(Feature::Readmission))
+    Ok(())
 }
 
 /// Prevents a node that joined a pool with a pool-scoped token from moving itself to another pool.

@@ -35,7 +35,6 @@ pub(crate) async fn report_health(
         match record(&call, proposal).await {
             Ok(committed) => {
                 call.api.metrics.health.record(&verdict);
-                let committed = recover(&call, &request).await.unwrap_or(committed);
                 let message = response(&call, &request.node_id, &committed);
                 return Ok(Answer { message, index: committed.index });
             }
@@ -85,18 +84,8 @@ fn response(call: &Call, node_id: &str, committed: &Committed) -> ReportHealthRe
 fn evaluate_driver(call: &Call, request: &mut ReportHealthRequest) {
     let fleet = call.api.store.view().fleet;
     if let Some(node) = fleet.node(&request.node_id) {
-        let now = call.api.store.log_time();
-        gpu_driver::evaluate(&fleet, node, &mut request.results, now);
+        gpu_driver::evaluate(&fleet, node, &mut request.results);
     }
-}
-
-/// Returns a node to service if its GPU driver is running again. A failure is retried on the next
-/// report.
-async fn recover(call: &Call, request: &ReportHealthRequest) -> Option<Committed> {
-    let store = &call.api.store;
-    let uncordon = gpu_driver::recovery(&store.view().fleet, &request.node_id, &request.results)?;
-    let author = agent_author(&request.node_id);
-    store.propose(Kind::UncordonNode(uncordon), &author, call.context.deadline).await.ok()
 }
 
 fn stale(error: &ProposeError) -> bool {

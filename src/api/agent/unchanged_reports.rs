@@ -24,8 +24,7 @@ pub(super) fn unchanged_view(call: &Call, verdict: &RecordVerdict) -> Option<Vie
 /// skip unchanged reports. Returns 0 if the agent must send every report, such as when a repair
 /// waits for health reports, or a fault needs more reports to be confirmed.
 pub(super) fn health_version(api: &Api, fleet: &FleetState, node: &Node) -> u64 {
-    let is_settled = fleet.has_operations()
-        && node.health.verdict == HealthStatus::Healthy
+    let is_settled = node.health.verdict == HealthStatus::Healthy
         && !node.wants_attention()
         && node.operation().is_none()
         && !api.clock_skews.has(node.id.as_str());

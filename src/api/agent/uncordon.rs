@@ -29,9 +29,9 @@ pub(super) fn prepare(fleet: &FleetState, kind: Kind, author: &Author) -> Result
     let Kind::UncordonNode(uncordon) = &kind else { return Ok(kind) };
     // A retry gets the stored outcome of the call that has ended the cordon.
     let is_retry = author.request.as_ref().is_some_and(|key| fleet.remembers(key));
-    let node = fleet.node(&uncordon.node_id).filter(|node| {
-        uncordon.keep_verdict && !is_retry && fleet.has_operations() && !fleet.has_left(&node.id)
-    });
+    let node = fleet
+        .node(&uncordon.node_id)
+        .filter(|node| uncordon.keep_verdict && !is_retry && !fleet.has_left(&node.id));
     let Some(node) = node else { return Ok(kind) };
     if let Some(operation) = node.operation().filter(|one| is_revocable(node, one)) {
         let separator = if uncordon.reason.is_empty() { "" } else { ": " };

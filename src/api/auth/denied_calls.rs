@@ -4,7 +4,6 @@
 use std::{collections::BTreeMap, net::IpAddr, time::Duration};
 
 use navarch_cluster::Replica;
-use navarch_fleet::Feature;
 use navarch_host::Mutex;
 use navarch_proto::{
     fleet::{AdministrativeAction, RecordAdministration},
@@ -54,7 +53,7 @@ impl AuthFailures {
         loop {
             store.clock().sleep(INTERVAL).await;
             let counts = std::mem::take(&mut *self.0.lock());
-            if counts.total == 0 || !store.view().fleet.supports(Feature::AuditLog) {
+            if counts.total == 0 {
                 continue;
             }
             let reason = counts.summary();

@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use navarch_fleet::{Feature, FleetState, LogTime, Scope, Token};
+use navarch_fleet::{FleetState, LogTime, Scope, Token};
 use navarch_proto::api::TokenRole;
 use navarch_provider::join_key::JoinKey;
 use navarch_store::Author;
@@ -129,13 +129,9 @@ impl Principal {
         }
     }
 
-    /// Returns the caller's name in a forwarded call. At feature level 0, named and local callers
-    /// become `operator`, because a leader of the first release knows no other names.
-    pub(crate) fn relay_name(&self, level: u32) -> &str {
+    /// Returns the caller's name in a forwarded call.
+    pub(crate) fn relay_name(&self) -> &str {
         match self {
-            Self::Local(_) | Self::Named(_) if !Feature::AuditLog.is_in(level) => {
-                Self::Operator.name()
-            }
             Self::Named(bearer) => bearer.session.as_ref().unwrap_or(&bearer.actor),
             _ => self.name(),
         }

@@ -29,7 +29,7 @@ use super::{
 };
 use crate::{
     call::{Api, Call, CallContext, Consistency},
-    errors::{fit_into_header, from_propose, take_effect},
+    errors::{fit_into_header, take_effect},
 };
 
 /// The response header that carries the leader's API address.
@@ -105,8 +105,6 @@ impl Inner {
         is_from_agent: bool,
     ) -> Result<Pending<Response<Body>>, Status> {
         let frame = frame::read_request(body).await?;
-        let checked = self.api.store.require_level((route.level)(&frame)).await;
-        checked.map_err(|error| from_propose(&error))?;
         let (api, started) = (Arc::clone(&self.api), self.api.clock().now());
         // Copy the method name, because holding the URI would keep the connection's header buffer
         // in memory.

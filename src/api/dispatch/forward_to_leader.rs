@@ -180,7 +180,7 @@ async fn relay(api: &Api, call: &UnaryCall) -> Attempt {
     let UnaryCall { uri, route, frame, context, .. } = call;
     let call = RelayedCall {
         path: uri.path().to_owned(),
-        principal: context.principal.relay_name(api.store.view().fleet.level()).to_owned(),
+        principal: context.principal.relay_name().to_owned(),
         request_id: context.request_id.to_string(),
         may_be_retry: context.may_be_retry,
         knows_one_replica: context.knows_one_replica,

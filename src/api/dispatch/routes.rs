@@ -1,7 +1,6 @@
 //! The method table, which defines how each RPC is authorized and where it runs.
 
 use bytes::Bytes;
-use navarch_fleet::{Feature, LIFECYCLE_LEVEL};
 use navarch_proto::api::{
     AnnotateIncidentRequest, CancelOperationRequest, ForgetNodeRequest, ForgiveGpuRequest,
     IssueCommandRequest, OverrideBreakerRequest, PausePoolRequest, RepairNodeRequest,
@@ -48,9 +47,6 @@ pub(crate) struct Route {
     pub role: TokenRole,
     /// How the method is authorized for a token that is scoped to some pools.
     pub scope_rule: ScopeRule,
-    /// Returns the feature level that a request needs. A leader of an earlier release would
-    /// silently drop unknown fields.
-    pub level: fn(&Bytes) -> u32,
     /// Whether the method scans the whole fleet and may therefore be slow.
     pub scans: bool,
     /// Whether a follower may delay the call briefly to forward it together with others.
@@ -67,7 +63,6 @@ const fn at(target: RouteTarget, handler: Handler) -> Route {
         is_public: false,
         role,
         scope_rule,
-        level: |_| 0,
         scans: false,
         is_routine: false,
         handler,
@@ -119,10 +114,6 @@ impl Route {
 
     const fn for_admins(self) -> Self {
         Self { role: TokenRole::Admin, ..self }
-    }
-
-    const fn above_level(self, level: fn(&Bytes) -> u32) -> Self {
-        Self { level, ..self }
     }
 
     const fn routine(self) -> Self {
@@ -225,16 +216,14 @@ fn control_plane_route(method: &str) -> Option<Route> {
             at(Leader, unary!(agent::heartbeat)).for_agents().routine()
         }
         "GetNodeCommands" => at(Leader, unary!(agent::get_node_commands)).for_agents().routine(),
-        "RenewNode" => at(Leader, unary!(agent::renew_node)).for_agents().above_level(|_| 1),
+        "RenewNode" => at(Leader, unary!(agent::renew_node)).for_agents(),
         "GetMachineChecks" => at(Leader, unary!(agent::get_machine_checks)).for_agents(),
-        "ReportEvidence" => at(Leader, unary!(agent::report_evidence))
-            .for_agents()
-            .above_level(|_| Feature::Evidence.level()),
+        "ReportEvidence" => at(Leader, unary!(agent::report_evidence)).for_agents(),
         "AckCommand" => at(Leader, unary!(agent::ack_command)).for_agents(),
         "PollCommands" => at(Here, unary!(agent::poll_commands)).for_agents(),
-        "IssueCommand" => at(Leader, unary!(agent::issue_command))
-            .for_pools::<IssueCommandRequest>()
-            .above_level(agent::level_of_command),
+        "IssueCommand" => {
+            at(Leader, unary!(agent::issue_command)).for_pools::<IssueCommandRequest>()
+        }
         "ListNodes" => at(Here, unary!(agent::list_nodes)).scanning().for_viewers(),
         "GetNode" => at(Here, unary!(agent::get_node)).for_viewers(),
         "ListInstances" => at(Here, unary!(agent::list_instances)).scanning().for_viewers(),
@@ -253,41 +242,31 @@ fn operator_route(method: &str) -> Option<Route> {
             at(Leader, unary!(operator::reset_breaker)).for_pools::<ResetBreakerRequest>()
         }
         "ClearRuleVerdicts" => at(Leader, unary!(operator::clear_rule_verdicts)),
-        "PausePool" => at(Leader, unary!(operator::pause_pool))
-            .for_pools::<PausePoolRequest>()
-            .above_level(operator::level_of_pause),
-        "PauseFleet" => {
-            at(Leader, unary!(operator::pause_fleet)).above_level(|_| Feature::FleetPause.level())
-        }
+        "PausePool" => at(Leader, unary!(operator::pause_pool)).for_pools::<PausePoolRequest>(),
+        "PauseFleet" => at(Leader, unary!(operator::pause_fleet)),
         "ResolveNodes" => at(Here, unary!(operator::resolve_nodes)).scanning().for_viewers(),
         "RetryPool" => at(Leader, unary!(operator::retry_pool)).for_pools::<RetryPoolRequest>(),
         "Explain" => at(Here, unary!(operator::explain)).scanning().for_viewers(),
-        "ScalePool" => at(Leader, unary!(operator::scale_pool))
-            .for_pools::<ScalePoolRequest>()
-            .above_level(operator::level_of_scale),
-        "TerminateInstance" => at(Leader, unary!(operator::terminate_instance))
-            .for_pools::<TerminateInstanceRequest>()
-            .above_level(operator::level_of_termination),
+        "ScalePool" => at(Leader, unary!(operator::scale_pool)).for_pools::<ScalePoolRequest>(),
+        "TerminateInstance" => {
+            at(Leader, unary!(operator::terminate_instance)).for_pools::<TerminateInstanceRequest>()
+        }
         "TerminateOrphans" => at(Leader, unary!(operator::terminate_orphans)),
-        "AdoptInstance" => at(Leader, unary!(operator::adopt_instance)).above_level(|_| 1),
+        "AdoptInstance" => at(Leader, unary!(operator::adopt_instance)),
         "ListInstanceTypes" => at(LeaderIfAny, unary!(operator::list_instance_types)),
         "CheckProvider" => at(LeaderIfAny, unary!(operator::check_provider)),
         "ReportPoolMetrics" => at(Leader, unary!(operator::report_pool_metrics))
             .for_pools::<ReportPoolMetricsRequest>(),
-        "RepairNode" => at(Leader, unary!(operator::repair_node))
-            .for_pools::<RepairNodeRequest>()
-            .above_level(operator::level_of_repair),
+        "RepairNode" => at(Leader, unary!(operator::repair_node)).for_pools::<RepairNodeRequest>(),
         "GetGpuHistory" => at(Here, unary!(operator::get_gpu_history)).scanning().for_viewers(),
         "ForgiveGpu" => at(Leader, unary!(operator::forgive_gpu)).for_pools::<ForgiveGpuRequest>(),
         "ListGivenUpGpus" => at(Here, unary!(operator::list_given_up_gpus)).for_viewers(),
-        "ApplyFleet" => at(Leader, unary!(operator::apply_fleet))
-            .within_view()
-            .above_level(operator::level_of_apply),
+        "ApplyFleet" => at(Leader, unary!(operator::apply_fleet)).within_view(),
         "GetConfig" => at(Here, unary!(operator::get_config)).scanning().within_view(),
         "EndAdoption" => at(Leader, unary!(operator::end_adoption)).for_admins(),
-        "ResetNodeSecret" => at(Leader, unary!(operator::reset_node_secret))
-            .for_pools::<ResetNodeSecretRequest>()
-            .above_level(|_| 1),
+        "ResetNodeSecret" => {
+            at(Leader, unary!(operator::reset_node_secret)).for_pools::<ResetNodeSecretRequest>()
+        }
         "ForgetNode" => at(Leader, unary!(operator::forget_node)).for_pools::<ForgetNodeRequest>(),
         "GetFleetStatus" => {
             at(LeaderIfAny, unary!(operator::get_fleet_status)).scanning().for_viewers()
@@ -307,21 +286,19 @@ fn operator_route(method: &str) -> Option<Route> {
 
 fn token_route(method: &str) -> Option<Route> {
     Some(match method {
-        "CreateToken" => at(Leader, unary!(operator::create_token)).for_admins().above_level(|_| 1),
+        "CreateToken" => at(Leader, unary!(operator::create_token)).for_admins(),
         // Any caller may rotate its own token. The handler requires the admin role for other
         // tokens.
-        "RotateToken" => {
-            at(Leader, unary!(operator::rotate_token)).for_viewers().above_level(|_| 1)
-        }
+        "RotateToken" => at(Leader, unary!(operator::rotate_token)).for_viewers(),
         "WhoAmI" => at(Here, unary!(operator::who_am_i)).for_viewers().for_agents_as_well(),
-        "RevokeToken" => at(Leader, unary!(operator::revoke_token)).for_admins().above_level(|_| 1),
+        "RevokeToken" => at(Leader, unary!(operator::revoke_token)).for_admins(),
         "ListTokens" => at(Here, unary!(operator::list_tokens)).for_admins(),
         _ => return None,
     })
 }
 
 fn operation_route(method: &str) -> Option<Route> {
-    let route = match method {
+    Some(match method {
         "ListConfigRevisions" => at(Here, unary!(operator::list_config_revisions)),
         "BeginSignIn" => at(Here, unary!(operator::begin_sign_in)).public(),
         "SignIn" => at(Leader, unary!(operator::sign_in)).public(),
@@ -336,10 +313,7 @@ fn operation_route(method: &str) -> Option<Route> {
         }
         "ListRollouts" => at(Here, unary!(operator::list_rollouts)).scanning().for_viewers(),
         "GetRollout" => at(Here, unary!(operator::get_rollout)).scanning().for_viewers(),
-        "StartRollout" => {
-            let route = at(Leader, unary!(operator::start_rollout)).within_view();
-            return Some(route.above_level(operator::level_of_rollout));
-        }
+        "StartRollout" => at(Leader, unary!(operator::start_rollout)).within_view(),
         "PauseRollout" => at(Leader, unary!(operator::pause_rollout)).within_view(),
         "ResumeRollout" => at(Leader, unary!(operator::resume_rollout)).within_view(),
         "CancelRollout" => at(Leader, unary!(operator::cancel_rollout)).within_view(),
@@ -350,14 +324,13 @@ fn operation_route(method: &str) -> Option<Route> {
         "ListSuspects" => at(Here, unary!(operator::list_suspects)).scanning().for_viewers(),
         "ImportTopology" => at(Leader, unary!(operator::import_topology)).within_view(),
         _ => return incident_route(method),
-    };
-    Some(route.above_level(|_| LIFECYCLE_LEVEL))
+    })
 }
 
 /// Open incidents count up to now, and only the leader's clock runs between log entries.
 fn incident_route(method: &str) -> Option<Route> {
     use operator::incident;
-    let route = match method {
+    Some(match method {
         "ListIncidents" => {
             at(LeaderIfAny, unary!(incident::list_incidents)).scanning().for_viewers()
         }
@@ -368,15 +341,11 @@ fn incident_route(method: &str) -> Option<Route> {
         "GetReliability" => {
             at(LeaderIfAny, unary!(incident::get_reliability)).scanning().for_viewers()
         }
-        _ => return problem_route(method),
-    };
-    Some(route.above_level(|_| Feature::Incidents.level()))
-}
-
-fn problem_route(method: &str) -> Option<Route> {
-    let route = at(Leader, unary!(operator::acknowledge_problem)).scanning().within_view();
-    (method == "AcknowledgeProblem")
-        .then(|| route.above_level(|_| Feature::Acknowledgments.level()))
+        "AcknowledgeProblem" => {
+            at(Leader, unary!(operator::acknowledge_problem)).scanning().within_view()
+        }
+        _ => return None,
+    })
 }
 
 fn replica_route(method: &str) -> Option<Route> {

@@ -6,7 +6,7 @@ use super::{
     admission::Admission, deliveries::DeliveryRecorder, registration_limiter::RegistrationLimiter,
     waiters::Waiters, watchers::Watchers,
 };
-use crate::compat::incomplete_registrations::IncompleteRegistrations;
+use crate::agent::incomplete_registrations::IncompleteRegistrations;
 
 /// A replica's in-memory state for agents' long polls, event streams, delivered commands and node
 /// registrations.

@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use navarch_cluster::{RejoinChange, ReplicaId};
-use navarch_fleet::Feature;
 use navarch_proto::{
     fleet::{AdministrativeAction, RecordAdministration, proposal::Kind},
     peer::RelayedCall,
@@ -34,14 +33,10 @@ pub(super) fn name(call: &Call, id: ReplicaId) -> String {
 /// Records an action on `replica`, or on the whole group if the name is empty. A failure is only
 /// logged, because the action has already happened.
 pub(super) async fn record(call: &Call, action: AdministrativeAction, replica: String) {
-    let level = call.api.store.view().fleet.level();
-    if !Feature::AuditLog.is_in(level) {
-        return;
-    }
     let record = RecordAdministration { action: action.into(), replica, reason: String::new() };
     let recorded = match call.api.store.leadership_state().session() {
         Some(_) => propose(call, record).await.map_err(|status| status.message().to_owned()),
-        None => relay(call, &record, level).await,
+        None => relay(call, &record).await,
     };
     if let Err(error) = recorded {
         let actor = call.context.principal.name();
@@ -54,11 +49,11 @@ pub(super) async fn record(call: &Call, action: AdministrativeAction, replica: S
     }
 }
 
-async fn relay(call: &Call, record: &RecordAdministration, level: u32) -> Result<(), String> {
+async fn relay(call: &Call, record: &RecordAdministration) -> Result<(), String> {
     let CallContext { principal, origin, .. } = &call.context;
     let relayed = RelayedCall {
         path: PATH.to_owned(),
-        principal: principal.relay_name(level).to_owned(),
+        principal: principal.relay_name().to_owned(),
         origin: origin.map(|address| address.to_string()).unwrap_or_default(),
         ..RelayedCall::default()
     };
@@ -89,8 +84,8 @@ pub(crate) async fn record_rejoins(api: &Api) {
     let mut changes = api.replica().rejoin_changes();
     loop {
         let RejoinChange { replica, is_addition, reason } = match changes.recv().await {
-            Ok(change) if api.store.view().fleet.supports(Feature::AuditLog) => change,
-            Ok(_) | Err(RecvError::Lagged(_)) => continue,
+            Ok(change) => change,
+            Err(RecvError::Lagged(_)) => continue,
             Err(RecvError::Closed) => return,
         };
         let action = match is_addition {

@@ -3,7 +3,7 @@
 
 use std::fmt;
 
-use navarch_fleet::{Feature, FleetState, IncidentClass, OUTAGE_BUCKETS_SECONDS};
+use navarch_fleet::{FleetState, IncidentClass, OUTAGE_BUCKETS_SECONDS};
 use navarch_proto::fleet::IncidentCounter;
 use prometheus_client::{
     encoding::{EncodeLabelSet, EncodeMetric, MetricEncoder, NoLabelSet},
@@ -54,9 +54,6 @@ fn label(text: &str) -> String {
 }
 
 pub(crate) fn register(registry: &mut Registry, fleet: &FleetState) {
-    if !fleet.supports(Feature::Incidents) {
-        return;
-    }
     let faults = Family::<FaultLabels, Counter>::default();
     // Export a zero, so that a `sum()` query returns 0 instead of no data before the first fault.
     let zero = IncidentCounter { class: IncidentClass::Hardware.to_string(), ..Default::default() };

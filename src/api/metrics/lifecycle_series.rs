@@ -61,9 +61,6 @@ fn register_rollouts(registry: &mut Registry, fleet: &FleetState) {
 /// Registers the counts of current node operations, node conditions and holds (reasons why a node
 /// is unschedulable).
 pub(crate) fn register(registry: &mut Registry, fleet: &FleetState, now: LogTime) {
-    if !fleet.has_operations() {
-        return;
-    }
     register_rollouts(registry, fleet);
     let operations = Family::<OperationLabels, Gauge>::default();
     let conditions = Family::<ConditionLabels, Gauge>::default();

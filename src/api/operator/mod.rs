@@ -23,10 +23,7 @@ mod scheduler;
 
 pub(crate) use self::{
     access::sign_in::{begin_sign_in, sign_in, sign_out},
-    config::{
-        apply_fleet::level_of_apply,
-        get_config::{get_config, list_config_revisions},
-    },
+    config::get_config::{get_config, list_config_revisions},
     instance::adopt_mode::cluster_id,
 };
 pub(super) use self::{
@@ -43,7 +40,7 @@ pub(super) use self::{
         list_events::list_events,
         watch_events::{watch_event_frames, watch_events},
     },
-    explain::{explain, explain_node, next_repair},
+    explain::{explain, explain_node},
     get_fleet_status::get_fleet_status,
     health::{
         clear_rule_verdicts::clear_rule_verdicts, forgive_gpu::forgive_gpu,
@@ -52,7 +49,7 @@ pub(super) use self::{
     instance::{
         adopt_instance::adopt_instance,
         end_adoption::end_adoption,
-        terminate_instance::{level_of_termination, terminate_instance, terminate_orphans},
+        terminate_instance::{terminate_instance, terminate_orphans},
     },
     node::{
         forget_node::{forget_node, reset_node_secret},
@@ -63,21 +60,17 @@ pub(super) use self::{
     },
     operation::{
         operations::{cancel_operation, get_operation, list_operations, retry_operation},
-        repair_node::{level_of_repair, preview_repair, repair_node},
+        repair_node::{preview_repair, repair_node},
     },
     pause::pause_fleet,
     pool::{
-        get_pool::get_pool,
-        list_pools::list_pools,
-        pause_pool::{level_of_pause, pause_pool},
-        report_pool_metrics::report_pool_metrics,
-        retry_pool::retry_pool,
-        scale_pool::{level_of_scale, scale_pool},
+        get_pool::get_pool, list_pools::list_pools, pause_pool::pause_pool,
+        report_pool_metrics::report_pool_metrics, retry_pool::retry_pool, scale_pool::scale_pool,
     },
     provider::{check_provider::check_provider, providers::list_instance_types},
     rollout::{
-        cancel_rollout, current_rollouts, get_rollout, level_of_rollout, list_rollouts,
-        pause_rollout, resume_rollout, start_rollout,
+        cancel_rollout, current_rollouts, get_rollout, list_rollouts, pause_rollout,
+        resume_rollout, start_rollout,
     },
     scheduler::get_occupancy,
 };

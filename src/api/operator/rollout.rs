@@ -1,7 +1,6 @@
 //! Starts, lists, reads, pauses, resumes and cancels rollouts.
 
-use bytes::Bytes;
-use navarch_fleet::{Feature, FleetState, Node, Now, Rollout, RolloutId};
+use navarch_fleet::{FleetState, Node, Now, Rollout, RolloutId};
 use navarch_proto::{
     api::{
         CancelRolloutRequest, CancelRolloutResponse, GetRolloutRequest, GetRolloutResponse,
@@ -10,7 +9,6 @@ use navarch_proto::{
         StartRolloutResponse,
     },
     fleet::{ChangeRollout, StartRollout, change_rollout::Change, proposal::Kind},
-    frame,
 };
 use navarch_rollout::{Prepared, RequestError, info, nodes_info};
 use navarch_store::Author;
@@ -18,14 +16,6 @@ use tonic::Status;
 
 use super::pool::pause_pool::overdue_drain;
 use crate::call::{Answer, Call};
-
-/// Returns the feature level that a request to start a rollout needs.
-pub(crate) fn level_of_rollout(frame: &Bytes) -> u32 {
-    match frame::decode::<StartRolloutRequest>(frame.clone()) {
-        Ok(request) if !request.expected_driver.is_empty() => Feature::ExpectedDriver.level(),
-        _ => Feature::Operations.level(),
-    }
-}
 
 /// Starts a rollout, or only returns its plan. Nodes outside the caller's scope are not selected.
 pub(crate) async fn start_rollout(

@@ -80,15 +80,12 @@ pub(super) fn confirmation(ctx: &PageContext, node: &Node, reason: &str) -> Html
         }
         p {
             "Nothing has been changed yet. Clearing repairs nothing, ends any cordon, and lets jobs be scheduled on this node."
-            @if ctx.fleet.has_operations() {
-                @if node.health.latched { " A fault that is still reported is ignored, and counts again only if it clears and then recurs." }
-                @if let Some(operation) = node.operation() {
-                    " Operation " (operation.id) " is canceled."
-                    @if operation.started_at.is_some() && operation.step().is_some_and(Step::ends_work) { " The operation's current step has started, and can still end jobs on the node." }
-                }
-                @if node.is_lost() { " The node stays lost until it sends a heartbeat, so its machine can still be restarted or replaced." }
-            } @else if node.health.latched { " The unhealthy status returns only if the fault \
-                 is reported again." }
+            @if node.health.latched { " A fault that is still reported is ignored, and counts again only if it clears and then recurs." }
+            @if let Some(operation) = node.operation() {
+                " Operation " (operation.id) " is canceled."
+                @if operation.started_at.is_some() && operation.step().is_some_and(Step::ends_work) { " The operation's current step has started, and can still end jobs on the node." }
+            }
+            @if node.is_lost() { " The node stays lost until it sends a heartbeat, so its machine can still be restarted or replaced." }
         }
         label { "Reason" input name="reason" required maxlength="500" autocomplete="off" value=(reason); }
         label class="check" { input type="checkbox" name="confirmed" value=(faults.ids()) required; " Return the node to service despite the fault" }

@@ -9,7 +9,7 @@ use axum::{
 };
 use maud::{Html, html};
 use navarch_analysis::incident_text as text;
-use navarch_fleet::{Feature, IncidentClass};
+use navarch_fleet::IncidentClass;
 use navarch_proto::api::{Incident, ListIncidentsRequest};
 use serde::Deserialize;
 use tonic::Status;
@@ -69,16 +69,6 @@ impl Filter {
     }
 }
 
-/// Fails below feature level 3, where an empty page would claim that nothing has failed.
-pub(super) fn require_level(ctx: &PageContext) -> Result<(), Status> {
-    match ctx.fleet.supports(Feature::Incidents) {
-        true => Ok(()),
-        false => Err(Status::failed_precondition(
-            "incidents are recorded from feature level 3 on; see `navarch replica level`",
-        )),
-    }
-}
-
 pub(super) async fn show_list(
     State(ui): State<Arc<Ui>>,
     uri: Uri,
@@ -91,7 +81,6 @@ pub(super) async fn show_list(
 }
 
 fn render_list(ctx: &PageContext, filter: &Filter) -> Result<Html, Status> {
-    require_level(ctx)?;
     let found = list(&ctx.fleet, &filter.to_request(), ctx.now)?;
     let open = ListIncidentsRequest { only_open: true, ..ListIncidentsRequest::default() };
     let open = ctx.fleet.find_incidents(&open, usize::MAX).len();

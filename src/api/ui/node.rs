@@ -100,12 +100,8 @@ fn actions(ctx: &PageContext, node: &Node) -> Html {
     let is_active = matches!(node.administrative, SchedulingState::Active) && !node.health.latched;
     // Offer a cordon even if a fault or an operation has already cordoned the node, because an
     // operator's cordon puts the node into maintenance, which suspends automatic repairs.
-    let can_hold =
-        ctx.fleet.has_operations() && node.operator_hold().is_none() && node.spare_since.is_none();
-    let has_cordon = match ctx.fleet.has_operations() {
-        true => node.operator_hold().is_some() && !ctx.fleet.has_failed_preflight(node),
-        false => !is_active,
-    };
+    let can_hold = node.operator_hold().is_none() && node.spare_since.is_none();
+    let has_cordon = node.operator_hold().is_some() && !ctx.fleet.has_failed_preflight(node);
     let has_faults = node.health.latched
         || node.awaits_preflight
         || node.hand_over().is_some()

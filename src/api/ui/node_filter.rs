@@ -62,8 +62,7 @@ impl NodeFilter {
         let words: Vec<_> = search.split_whitespace().collect();
         let has_state = |node: &Node| match self.state.as_str() {
             "" => true,
-            // Links from earlier releases have `problem`.
-            "out-of-service" | "problem" => ctx.state(node).is_out_of_service(),
+            "out-of-service" => ctx.state(node).is_out_of_service(),
             state => ctx.state(node).name() == state,
         };
         let nodes =

@@ -148,9 +148,7 @@ pub(super) fn page_with_problems(
                     a class="brand" href="/ui/" { (Html::from_already_escaped_const(LOGO)) "Navarch" }
                     nav aria-label="Main navigation" {
                         (link("/ui/", "Fleet")) (link("/ui/nodes", "Nodes")) (link("/ui/operations", "Operations"))
-                    @if ctx.fleet.supports(navarch_fleet::Feature::Incidents) {
-                        (link("/ui/incidents", "Incidents")) (link("/ui/reliability", "Reliability"))
-                    }
+                    (link("/ui/incidents", "Incidents")) (link("/ui/reliability", "Reliability"))
                     (link("/ui/journal", "Events")) (link("/ui/replicas", "Replicas"))
                     @if ctx.can_change() { (link("/ui/config", "Configuration")) }
                     }

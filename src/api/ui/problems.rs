@@ -2,7 +2,7 @@
 
 use maud::{Html, html};
 use navarch_analysis::{Problem, ProblemKind, Severity};
-use navarch_fleet::{Feature, LogTime, RepairAction};
+use navarch_fleet::{LogTime, RepairAction};
 
 use super::{
     form::action_form,
@@ -111,7 +111,7 @@ fn acknowledge(ctx: &PageContext, problem: &Problem) -> Html {
     let scope = ctx.principal.scope();
     let is_own =
         scope.is_all() || ctx.fleet.pool_of(&problem.subject).is_some_and(|pool| scope.has(pool));
-    if !ctx.can_change() || !is_own || !ctx.fleet.supports(Feature::Acknowledgments) {
+    if !ctx.can_change() || !is_own {
         return Html::default();
     }
     let is_new = problem.acknowledgment.is_none();

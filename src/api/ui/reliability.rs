@@ -20,7 +20,6 @@ use tonic::Status;
 use super::{
     error_page::failed,
     format::{clean, date_and_time, in_query, number, untrusted},
-    incidents::require_level,
     page::{PageContext, page},
     state::Ui,
 };
@@ -90,7 +89,6 @@ fn minute(at: Option<Timestamp>) -> String {
 }
 
 fn render(ctx: &PageContext, filter: &Filter) -> Result<Html, Status> {
-    require_level(ctx)?;
     let report = report(&ctx.fleet, &filter.to_request(ctx)?, ctx.now)?;
     let total = report.total.clone().unwrap_or_default();
     let is_observed = total.availability_percent.is_some();

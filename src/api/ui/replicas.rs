@@ -15,7 +15,7 @@ use crate::redundancy::{self, Outlook, Redundancy, ReplicaState, known_lag, neve
 pub(super) async fn list(ui: &Ui, ctx: &PageContext) -> ListReplicasResponse {
     let path = "/navarch.ReplicaService/ListReplicas";
     let listed = actions::call(ui, &ctx.principal, path, "", &ListReplicasRequest {}).await;
-    listed.map_or_else(|_| ui.api.replica_list(), redundancy::with_states)
+    listed.unwrap_or_else(|_| ui.api.replica_list())
 }
 
 /// Returns a clause such as `r1 is the leader of three replicas`.

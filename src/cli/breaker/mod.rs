@@ -121,15 +121,6 @@ async fn force(arguments: OverrideArguments, invocation: &mut Invocation) -> Res
         reason,
     };
     let answer = invocation.call::<OverrideBreaker>(&what, request.clone()).await?;
-    let level = navarch_fleet::Feature::Problems.level();
-    if overlapping
-        && answer.overlapping.is_empty()
-        && !crate::group::level::is_reached(level, invocation).await
-    {
-        message(
-            "warning: an older group does not report overlapping breakers; see `navarch breaker list`",
-        );
-    }
     for other in answer.overlapping.into_iter().filter(|_| !open) {
         let other = BreakerTarget { scope: other.scope, name: Some(other.name) };
         let breaker = one_line(&format!("the circuit breaker of {}", other.describe()));

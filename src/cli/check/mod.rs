@@ -19,14 +19,13 @@ use navarch_client::{
     Client,
     rpc::{CancelSweep, GetSweep, ListSweeps},
 };
-use navarch_fleet::{LIFECYCLE_LEVEL, sweep_name};
+use navarch_fleet::sweep_name;
 use navarch_proto::api::{self, CheckRunState, Sweep};
 use navarch_util::typed;
 
 use self::{machines::Machines, rows::members, run::RunArguments};
 use super::{
     failure::{Failure, FailureKind},
-    group::level,
     invocation::Invocation,
     output::{Format, Record as _, message_value},
 };
@@ -71,7 +70,6 @@ fn parse_id(text: &str) -> Result<u64, String> {
 
 impl CheckCommand {
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
-        level::require(LIFECYCLE_LEVEL, "`navarch check`", invocation).await?;
         match self {
             Self::Run(arguments) => arguments.run(invocation).await,
             Self::List { pool } => {

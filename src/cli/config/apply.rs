@@ -2,7 +2,6 @@ use std::path::Path;
 
 use clap::Args;
 use navarch_client::rpc::ApplyFleet;
-use navarch_fleet::LIFECYCLE_LEVEL;
 use navarch_proto::api;
 use navarch_util::{counted, one_line};
 
@@ -78,14 +77,6 @@ impl ChangeOptions {
         mut request: api::ApplyFleetRequest,
         invocation: &Invocation,
     ) -> Result<api::ApplyFleetResponse, Failure> {
-        if !request.pools.is_empty() || self.reason.is_some() {
-            crate::group::level::require(
-                LIFECYCLE_LEVEL,
-                "`apply` with --pool or --reason",
-                invocation,
-            )
-            .await?;
-        }
         (request.dry_run, request.force, request.reason) =
             (self.dry_run, self.force, self.reason.clone().unwrap_or_default());
         invocation.call::<ApplyFleet>(what, request).await

@@ -92,12 +92,6 @@ async fn get(request: api::GetConfigRequest, invocation: &mut Invocation) -> Res
 }
 
 async fn history(invocation: &Invocation) -> Result<Vec<api::ConfigRevision>, Failure> {
-    crate::group::level::require(
-        navarch_fleet::LIFECYCLE_LEVEL,
-        "the history of the configuration",
-        invocation,
-    )
-    .await?;
     Ok(invocation
         .call::<ListConfigRevisions>("list the revisions", Default::default())
         .await?

@@ -6,7 +6,10 @@ use super::child::ProcessEvent;
 use crate::{
     duration::millis,
     output::{CLEAR, Screen},
-    status::overview::{Overview, node_counts, redundancy_line},
+    status::{
+        overview::{Overview, redundancy_line},
+        problems::states,
+    },
 };
 
 /// Number of recent messages shown below the live screen.
@@ -103,7 +106,7 @@ impl StatusSnapshot {
                 .leader()
                 .map(|leader| format!("{} (term {})", leader.name, leader.term)),
             redundancy: redundancy_line(&overview.group).text().to_owned(),
-            nodes: node_counts(&overview.fleet),
+            nodes: states(&overview.fleet).to_string(),
             pools: overview.fleet.pools.iter().map(pool).collect(),
             breakers: overview.fleet.breakers.clone(),
         }

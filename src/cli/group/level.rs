@@ -1,12 +1,9 @@
 use clap::Args;
-use navarch_client::{
-    CallError,
-    rpc::{ChangeLevel, GetLevel},
-};
+use navarch_client::rpc::{ChangeLevel, GetLevel};
 use navarch_proto::api::{self, LevelChange};
 
 use crate::{
-    failure::{Failure, FailureKind},
+    failure::Failure,
     invocation::Invocation,
     output::{Cell, CellStyle, Column, Format, Record, message_value, render_pairs},
 };
@@ -68,7 +65,8 @@ impl LevelArguments {
 }
 
 async fn show(invocation: &mut Invocation) -> Result<(), Failure> {
-    let answer = read(invocation).await?;
+    let what = "read the replica group's feature level";
+    let answer = invocation.call::<GetLevel>(what, api::GetLevelRequest {}).await?;
     let now_ms = invocation.clock.wall_ms();
     let printer = &mut invocation.printer;
     match printer.format() {
@@ -82,51 +80,6 @@ async fn show(invocation: &mut Invocation) -> Result<(), Failure> {
             printer.value(&message_value("navarch.GetLevelResponse", &answer)?)
         }
     }
-}
-
-pub(crate) async fn read(invocation: &Invocation) -> Result<api::GetLevelResponse, Failure> {
-    let options = invocation.call_options();
-    let answer = invocation.client()?.call::<GetLevel>(api::GetLevelRequest {}, &options).await;
-    answer.map(|answer| answer.message).map_err(|error| match &error {
-        CallError::Refused { code: tonic::Code::Unimplemented, endpoint, .. } => {
-            let what = format!(
-                "the replica at {endpoint} runs release 0.1.0, which only supports level 0: \
-                 upgrade it first"
-            );
-            Failure::refused(what)
-        }
-        _ => Failure::from_call("read the replica group's feature level", &error),
-    })
-}
-
-/// Returns whether the group is known to be at feature level `level` or higher.
-pub(crate) async fn is_reached(level: u32, invocation: &Invocation) -> bool {
-    read(invocation).await.is_ok_and(|answer| answer.level >= level)
-}
-
-/// Fails unless the group is at feature level `level` or higher. This avoids sending a request that
-/// a replica of an earlier release would drop.
-pub(crate) async fn require(
-    level: u32,
-    what: &str,
-    invocation: &Invocation,
-) -> Result<(), Failure> {
-    let answer = read(invocation).await?;
-    if answer.level >= level {
-        return Ok(());
-    }
-    let why = match answer.obstacles.as_slice() {
-        [] => "every replica already supports the required feature level".to_owned(),
-        obstacles => obstacles.join("; "),
-    };
-    let at = answer.level;
-    let message =
-        format!("{what} requires feature level {level}, but the group is at level {at}: {why}");
-    let failure = Failure::new(FailureKind::Refused, message);
-    Err(failure.help(
-        "run `navarch replica level` to see the supported feature levels, and add `--raise` to \
-         raise the level",
-    ))
 }
 
 fn summary(answer: &api::GetLevelResponse, now_ms: u64) -> Vec<(&'static str, Cell)> {

@@ -115,27 +115,17 @@ pub(crate) async fn fetch(
     if !options.stale && group.leader_id != 0 && group.answered_by != group.leader_id {
         group = call().await.map_or(group, |answer| answer.message);
     }
-    Ok(redundancy::with_states(group))
+    Ok(group)
 }
 
 async fn add(arguments: AddArguments, invocation: &mut Invocation) -> Result<(), Failure> {
     let what = format!("add replica {} at {}", arguments.name, arguments.address);
     let request = api::AddReplicaRequest {
         name: arguments.name,
-        address: arguments.address.clone(),
+        address: arguments.address,
         voter: arguments.voter,
     };
     let answer = invocation.call::<AddReplica>(&what, request).await?;
-    if let Some(kept) = answer.replica.as_ref().filter(|one| one.address != arguments.address) {
-        return Err(Failure::refused(format!(
-            "cannot {what}: the replica is still a member at its old address {}",
-            kept.address
-        ))
-        .help(
-            "a leader that runs 0.2.0 or earlier cannot change a replica's address; upgrade the \
-            leader first",
-        ));
-    }
     changed(invocation, answer.replica, &what)
 }
 

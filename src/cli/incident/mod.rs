@@ -6,13 +6,12 @@ mod rows;
 use clap::{ArgGroup, Args, Subcommand, builder::PossibleValuesParser};
 use navarch_api::ticket::Ticket;
 use navarch_client::rpc::{AnnotateIncident, GetIncident, ListIncidents};
-use navarch_fleet::{Feature, IncidentClass};
+use navarch_fleet::IncidentClass;
 use navarch_proto::{api, timestamp::from_unix_ms};
 use prost_types::Timestamp;
 
 use super::{
     failure::Failure,
-    group::level,
     invocation::Invocation,
     node::resolve,
     output::{Format, Record as _, message_value},
@@ -96,7 +95,6 @@ fn timestamp(time: Option<Time>, invocation: &Invocation) -> Option<Timestamp> {
 
 impl IncidentCommand {
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
-        level::require(Feature::Incidents.level(), "`navarch incident`", invocation).await?;
         match self {
             Self::List(arguments) => arguments.run(invocation).await,
             Self::Get { incident_id } => {

@@ -3,14 +3,12 @@
 use clap::{Args, builder::PossibleValuesParser};
 use navarch_analysis::{ReliabilityGroup, incident_text as text};
 use navarch_client::rpc::GetReliability;
-use navarch_fleet::Feature;
 use navarch_proto::api::{GetReliabilityRequest, GetReliabilityResponse, ReliabilityRow};
 use navarch_util::{counted, one_line};
 
 use super::{rows::time, timestamp};
 use crate::{
     failure::Failure,
-    group::level,
     invocation::Invocation,
     output::{Format, Printer, message_value},
     time::Time,
@@ -43,7 +41,6 @@ fn groups() -> PossibleValuesParser {
 
 impl ReliabilityArguments {
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
-        level::require(Feature::Incidents.level(), "`navarch reliability`", invocation).await?;
         let request = GetReliabilityRequest {
             since: timestamp(self.since, invocation),
             until: timestamp(self.until, invocation),

@@ -8,7 +8,7 @@ use navarch_client::rpc::{AdoptInstance, GetInstance, ListInstances};
 use navarch_proto::api;
 
 use self::terminate::TerminateArguments;
-use super::{choices::InstanceStateChoice, failure::Failure, group::level, invocation::Invocation};
+use super::{choices::InstanceStateChoice, failure::Failure, invocation::Invocation};
 
 /// Maximum number of instances per request.
 const PAGE_SIZE: u32 = 10_000;
@@ -78,7 +78,6 @@ impl InstanceCommand {
 
 async fn adopt(arguments: AdoptArguments, invocation: &mut Invocation) -> Result<(), Failure> {
     let AdoptArguments { provider, id, pool, reason } = arguments;
-    level::require(1, "adopting a machine manually", invocation).await?;
     let what = format!("adopt {id}");
     let reason = reason.unwrap_or_default();
     let request = api::AdoptInstanceRequest { provider, provider_ref: id, pool, reason };

@@ -10,7 +10,6 @@ use crate::{
     confirm::Confirmation,
     duration,
     failure::{Failure, FailureKind},
-    group::level,
     invocation::Invocation,
     operation::{drain, suspension::Suspension},
     output::{Cell, Column, Record, ResultLine, message, message_value},
@@ -49,7 +48,6 @@ impl TerminateArguments {
         if self.orphans {
             return self.terminate_orphans(invocation).await;
         }
-        level::require(1, "terminating an instance manually", invocation).await?;
         let instances = self.read(invocation).await?;
         if let Some(Suspension { cause, end, .. }) = Suspension::read(invocation).await {
             let why = format!("cannot terminate instances: {cause}");

@@ -65,7 +65,6 @@ async fn send(arguments: SendArguments, invocation: &mut Invocation) -> Result<(
         kind: arguments.kind,
         parameters: choices::pairs(&arguments.parameters),
     };
-    command_request.require_level(invocation).await?;
     let answer = command_request.send(invocation).await?;
     let id = answer.command_id.clone();
     if !arguments.wait {

@@ -1,14 +1,12 @@
 use std::collections::BTreeMap;
 
 use navarch_client::rpc::IssueCommand;
-use navarch_fleet::LIFECYCLE_LEVEL;
 use navarch_proto::api;
 use serde_json::{Value, json};
 
 use crate::{
     choices::{CommandTypeChoice, short},
     failure::Failure,
-    group::level,
     invocation::Invocation,
     operation::maintenance,
     output::{ResultLine, message_value},
@@ -38,17 +36,6 @@ impl CommandRequest {
     pub(crate) fn kind_name(&self) -> String {
         let kind = api::NodeCommandType::from(self.kind);
         short(kind.as_str_name(), "NODE_COMMAND_TYPE")
-    }
-
-    /// Fails if a parameter needs a higher feature level, because an older leader could ignore it.
-    pub(crate) async fn require_level(&self, invocation: &Invocation) -> Result<(), Failure> {
-        let has = |name: &str| self.parameters.contains_key(name);
-        let what = match self.kind {
-            CommandTypeChoice::Cordon if has("for") => "a cordon that expires",
-            CommandTypeChoice::Uncordon if has("keep_verdict") => "an uncordon with keep_verdict",
-            _ => return Ok(()),
-        };
-        level::require(LIFECYCLE_LEVEL, what, invocation).await
     }
 
     /// Sends the request to the control plane.
@@ -98,9 +85,6 @@ pub(crate) async fn run_all(
     invocation: &mut Invocation,
 ) -> Result<(), Failure> {
     let count = requests.len();
-    if let Some((first, _)) = requests.first() {
-        first.require_level(invocation).await?;
-    }
     let (done, failures) = send_all(requests, invocation).await?;
     invocation.printer.results(&done, count > 1)?;
     maintenance::note(done.len(), invocation).await;

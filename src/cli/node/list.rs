@@ -64,8 +64,6 @@ impl ListArguments {
             invocation.printer.note(&format!("warning: {warning}"));
         }
         nodes.retain(|node| self.zone.as_ref().is_none_or(|zone| node.zone == *zone));
-        // An older group ignores the states in the request.
-        nodes.retain(|node| states.is_empty() || states.contains(&NodeState::of_info(node)));
         nodes.retain(|node| self.status.as_ref().is_none_or(|name| has_status(node, name)));
         print(&nodes, invocation)
     }

@@ -15,14 +15,12 @@ pub(crate) mod versions;
 
 use clap::{Args, Subcommand};
 use navarch_client::rpc::{ForgetNode, ListSuspects, ResetNodeSecret};
-use navarch_fleet::LIFECYCLE_LEVEL;
 use navarch_proto::api;
 use serde_json::json;
 
 use self::{cordon::CordonArguments, list::ListArguments, uncordon::UncordonArguments};
 use super::{
     failure::Failure,
-    group::level,
     invocation::Invocation,
     operation::{drain::DrainArguments, repair::RepairArguments},
 };
@@ -45,7 +43,7 @@ pub(crate) enum NodeCommand {
     /// Cordon nodes and evict their workloads (same as `navarch drain`)
     Drain(DrainArguments),
     /// Reset the GPUs of nodes, reboot them or replace them; several nodes that are in service
-    /// are repaired in a rollout (feature level 2)
+    /// are repaired in a rollout
     Repair(RepairArguments),
     /// List the nodes that have failed repeatedly in the last 28 days
     Suspects {
@@ -98,7 +96,6 @@ impl NodeCommand {
 }
 
 async fn suspects(pool: String, invocation: &mut Invocation) -> Result<(), Failure> {
-    level::require(LIFECYCLE_LEVEL, "`navarch node suspects`", invocation).await?;
     let request = api::ListSuspectsRequest { pool };
     let answer = invocation.call::<ListSuspects>("list the suspect nodes", request).await?;
     invocation.printer.list(&answer.suspects, "no suspect nodes")

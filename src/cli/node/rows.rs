@@ -131,7 +131,7 @@ fn reason(node: &NodeInfo) -> String {
     }
 }
 
-/// Describes why a node is degraded. Older groups report only the rule.
+/// Describes why a node is degraded.
 fn warnings(node: &NodeInfo) -> String {
     let named = |NodeCondition { rule, message, .. }: &NodeCondition| match message.contains(rule) {
         true => message.clone(),

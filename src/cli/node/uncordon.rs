@@ -97,10 +97,9 @@ impl UncordonArguments {
     }
 }
 
-/// Returns whether an operator has cordoned or drained the node. Feature level 1 lists no holds.
+/// Returns whether an operator has cordoned or drained the node.
 fn is_cordoned(node: &api::NodeInfo) -> bool {
     node.holds.iter().any(|hold| hold.owner == "operator")
-        || (node.status() == api::NodeStatus::Cordoned && node.holds.is_empty() && !node.spare)
 }
 
 /// Describes the faults and the operation that a plain uncordon has left on the node.
@@ -152,11 +151,6 @@ fn overridden(before: &api::NodeInfo) -> String {
         return format!("{CLEARED}: {}", before.unhealthy_reasons.join("; "));
     }
     match before.health_status() {
-        // Replicas of releases up to 0.2.0 report which health rule marked the node unhealthy, but
-        // not why.
-        api::HealthStatus::Unhealthy if !before.lost => {
-            format!("{CLEARED}: {}", before.health_rule)
-        }
         _ if before.status() == api::NodeStatus::Unhealthy && !before.lost => {
             format!("{CLEARED}: {}", before.reason)
         }
@@ -297,13 +291,6 @@ mod tests {
         );
         let waiting = with_operation("op-3", "fault", "reboot", "pending");
         assert_eq!(consequences(&waiting, &Default::default()), "; operation op-3 is canceled");
-    }
-
-    #[test]
-    fn uncordon_output_names_the_health_rule_if_the_server_returns_no_unhealthy_reasons() {
-        let mut before = node(api::NodeStatus::Draining, api::HealthStatus::Unhealthy);
-        before.health_rule = "fatal-xid".to_owned();
-        assert_eq!(overridden(&before), "; the node's unhealthy status is cleared: fatal-xid");
     }
 
     #[test]

@@ -101,8 +101,8 @@ impl Group {
     }
 }
 
-/// Returns a node's version of `component`. Falls back to the node's registration, because agents
-/// of earlier releases report only the driver and kernel versions, and only when they register.
+/// Returns a node's version of `component`. Falls back to the node's registration, because Go
+/// daemons report only the driver and kernel versions, and only when they register.
 fn version<'a>(node: &'a NodeInfo, component: &str) -> Option<&'a str> {
     let registered = match component {
         "driver" => node.gpus.first().map(|gpu| &gpu.driver_version),

@@ -266,7 +266,7 @@ impl DrainWatch {
             }
             // Only the leader knows whether the node is free at this moment.
             let seen = scheduler::occupancy(std::slice::from_ref(&self.node), invocation).await?;
-            match seen.into_iter().flatten().next() {
+            match seen.into_iter().next() {
                 Some(seen) if seen.overdue && seen.state == "busy" => {
                     return Ok(Err(format!("it is still running {}", seen.message)));
                 }

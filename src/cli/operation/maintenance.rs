@@ -3,14 +3,13 @@
 use std::{collections::BTreeSet, time::Duration};
 
 use navarch_client::rpc::ListOperations;
-use navarch_fleet::{LIFECYCLE_LEVEL, Step};
+use navarch_fleet::Step;
 use navarch_proto::api::{
     GetFleetStatusResponse, ListOperationsRequest, MaintenanceInfo, OperationInfo,
 };
 
 use crate::{
     cost::rows::dollars,
-    group::level,
     invocation::Invocation,
     output::{Cell, CellStyle, Format, age, message},
 };
@@ -46,14 +45,13 @@ pub(crate) async fn warn_of_started_steps(nodes: &[String], invocation: &Invocat
 }
 
 /// Prints to stderr that `count` cordoned or drained nodes are in maintenance (exempt from
-/// automatic repair), if the feature level supports that. Also warns if the scheduler will not be
-/// notified of the cordon or drain.
+/// automatic repair). Also warns if the scheduler will not be notified of the cordon or drain.
 pub(crate) async fn note(count: usize, invocation: &Invocation) {
     if count > 0 {
         crate::operation::suspension::warn(invocation).await;
     }
     let shows_text = matches!(invocation.printer.format(), Format::Table | Format::Wide);
-    if count > 0 && shows_text && level::is_reached(LIFECYCLE_LEVEL, invocation).await {
+    if count > 0 && shows_text {
         let (subject, object) =
             if count == 1 { ("the node is", "it") } else { ("the nodes are", "them") };
         message(&format!(

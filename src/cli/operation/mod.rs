@@ -8,13 +8,11 @@ pub(crate) mod suspension;
 
 use clap::{Args, Subcommand};
 use navarch_client::rpc::{CancelOperation, GetOperation, ListOperations, RetryOperation};
-use navarch_fleet::LIFECYCLE_LEVEL;
 use navarch_proto::api;
 use navarch_util::one_line;
 
 use super::{
     failure::Failure,
-    group::level,
     invocation::Invocation,
     output::{Record as _, message_value},
 };
@@ -64,7 +62,6 @@ pub(crate) struct ListArguments {
 
 impl OperationCommand {
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
-        level::require(LIFECYCLE_LEVEL, "`navarch operation`", invocation).await?;
         match self {
             Self::List(arguments) => list(arguments, invocation).await,
             Self::Get { operation_id } => {

@@ -2,14 +2,13 @@ use std::collections::BTreeMap;
 
 use clap::{ArgGroup, Args, ValueEnum};
 use navarch_client::rpc::{RepairNode, StartRollout};
-use navarch_fleet::{LIFECYCLE_LEVEL, RepairAction};
+use navarch_fleet::RepairAction;
 use navarch_proto::api;
 use navarch_util::{counted, one_line};
 
 use crate::{
     confirm::Confirmation,
     failure::Failure,
-    group::level,
     invocation::Invocation,
     node::selection::NodeSelection,
     output::{ResultLine, message, message_value},
@@ -65,8 +64,7 @@ impl From<RepairChoice> for RepairAction {
 /// The selected nodes, split into those repaired immediately and those repaired in a rollout.
 #[derive(Default)]
 struct RepairPlan {
-    /// The nodes repaired immediately, without a rollout. From feature level 2, at most one of them
-    /// is in service.
+    /// The nodes repaired immediately, without a rollout. At most one of them is in service.
     direct: Vec<String>,
     /// The rollout for the other nodes, with its plan.
     rollout: Option<(api::StartRolloutRequest, api::RolloutPlan)>,
@@ -99,11 +97,8 @@ impl RepairArguments {
             }
             None => Vec::new(),
         };
-        // A dry run is sent to the leader only from feature level 2, because an earlier release
-        // would ignore `dry_run` and start the repair.
-        let is_sent = !dry_run || level::read(invocation).await?.level >= LIFECYCLE_LEVEL;
         for node_id in direct {
-            match self.repair(node_id, is_sent, invocation).await {
+            match self.repair(node_id, invocation).await {
                 Ok(line) => done.push(line),
                 Err(failure) => failures.push(failure),
             }
@@ -142,13 +137,10 @@ impl RepairArguments {
         let id = |node: &api::NodeInfo| node.node_id.clone();
         let (serving, out): (Vec<_>, Vec<_>) =
             nodes.iter().partition(|node| is_free_of_holds(node));
-        if self.max_unavailable.is_some() {
-            level::require(LIFECYCLE_LEVEL, "--max-unavailable", invocation).await?;
-        }
         // A repeated command must not repair the last node that waits in its rollout at once.
         let mut operations = out.iter().filter_map(|node| node.operation.as_ref());
         let max_direct = usize::from(operations.all(|one| one.rollout_id.is_empty()));
-        if serving.len() <= max_direct || level::read(invocation).await?.level < LIFECYCLE_LEVEL {
+        if serving.len() <= max_direct {
             return Ok(RepairPlan {
                 direct: nodes.iter().map(id).collect(),
                 rollout: None,
@@ -186,7 +178,6 @@ impl RepairArguments {
     async fn repair(
         &self,
         node_id: String,
-        is_sent: bool,
         invocation: &Invocation,
     ) -> Result<ResultLine, Failure> {
         let (action, what) = (self.action(), format!("repair node {node_id}"));
@@ -196,16 +187,7 @@ impl RepairArguments {
             reason: self.reason.clone(),
             dry_run: self.confirmation.dry_run,
         };
-        let answer = match is_sent {
-            true => invocation.call::<RepairNode>(&what, request).await?,
-            false => {
-                let next = format!(
-                    "{action} would be requested; a dry run cannot validate the request below \
-                     feature level 2"
-                );
-                api::RepairNodeResponse { next, ..Default::default() }
-            }
-        };
+        let answer = invocation.call::<RepairNode>(&what, request).await?;
         line(action, &api::RepairNodeResponse { node_id, ..answer })
     }
 }

@@ -14,7 +14,6 @@ use serde_json::Value;
 use super::{
     duration,
     failure::{Failure, FailureKind},
-    group::level,
     invocation::Invocation,
     output::{Record as _, message_value},
     pause::PauseArguments,
@@ -113,9 +112,6 @@ impl PoolCommand {
             }
             Self::Scale(arguments) => scale(arguments, invocation).await,
             Self::Pause { name, flags: PauseArguments { reason, duration } } => {
-                if duration.is_some() {
-                    level::require(1, "`pool pause --for`", invocation).await?;
-                }
                 let duration_ms = duration.map_or(0, duration::millis);
                 let request = api::PausePoolRequest { name, paused: true, reason, duration_ms };
                 pause(request, invocation).await
@@ -131,9 +127,6 @@ impl PoolCommand {
 
 async fn scale(arguments: ScaleArguments, invocation: &mut Invocation) -> Result<(), Failure> {
     let ScaleArguments { name, nodes, hold, reason, dry_run } = arguments;
-    if dry_run || !reason.is_empty() {
-        level::require(1, "`pool scale` with --dry-run or --reason", invocation).await?;
-    }
     let what = format!("scale pool {name} to {nodes} nodes");
     let hold_ms = hold.map(duration::millis);
     let request = api::ScalePoolRequest { name: name.clone(), nodes, hold_ms, reason, dry_run };
@@ -217,7 +210,6 @@ async fn pause(request: api::PausePoolRequest, invocation: &mut Invocation) -> R
 }
 
 async fn retry(name: String, reason: String, invocation: &mut Invocation) -> Result<(), Failure> {
-    level::require(1, "`pool retry`", invocation).await?;
     let what = format!("retry launches for pool {name}");
     let request = api::RetryPoolRequest { name: name.clone(), reason };
     let answer = invocation.call::<RetryPool>(&what, request).await;

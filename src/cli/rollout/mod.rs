@@ -14,7 +14,6 @@ mod status;
 
 use clap::{Args, Subcommand};
 use navarch_client::rpc::{CancelRollout, PauseRollout, ResumeRollout};
-use navarch_fleet::LIFECYCLE_LEVEL;
 use navarch_proto::api;
 use navarch_util::one_line;
 
@@ -25,7 +24,6 @@ use self::{
 };
 use super::{
     failure::Failure,
-    group::level,
     invocation::Invocation,
     output::{Record as _, message_value},
 };
@@ -77,7 +75,6 @@ pub(crate) struct Target {
 
 impl RolloutCommand {
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
-        level::require(LIFECYCLE_LEVEL, "`navarch rollout`", invocation).await?;
         let changed = match self {
             Self::Start(arguments) => return arguments.run(invocation).await,
             Self::Status(arguments) => return arguments.run(invocation).await,

@@ -111,10 +111,6 @@ fn parse_window(text: &str) -> Result<String, String> {
 impl StartArguments {
     pub(crate) async fn run(self, invocation: &mut Invocation) -> Result<(), Failure> {
         let (Confirmation { dry_run, yes }, watch) = (self.confirmation, self.watch);
-        if self.expect_driver.is_some() {
-            let level = navarch_fleet::Feature::ExpectedDriver.level();
-            crate::group::level::require(level, "--expect-driver", invocation).await?;
-        }
         let selectors = self.selectors.clone();
         let mut request = self.request();
         request.node_ids = resolve::many(&request.node_ids, invocation).await?;

@@ -2,7 +2,7 @@
 
 pub(crate) mod explain;
 pub(crate) mod overview;
-mod problems;
+pub(crate) mod problems;
 mod quit_key;
 pub(crate) mod top;
 
@@ -30,9 +30,6 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Interval between status requests while a leader election is in progress.
 const ELECTION_POLL_INTERVAL: Duration = Duration::from_millis(200);
-
-/// How long `status` waits for a new group to raise its feature level.
-const NEW_GROUP_WAIT: Duration = Duration::from_secs(2);
 
 /// Default timeout for `status`. It is short because the command is often run during an outage.
 const DEFAULT_STATUS_TIMEOUT: Duration = Duration::from_secs(5);
@@ -111,14 +108,11 @@ pub(crate) async fn fetch_overview(
         client.call::<GetFleetStatus>(api::GetFleetStatusRequest::default(), options),
         replica::fetch(client, options),
     );
-    let mut overview =
-        Overview { fleet: fleet.map_err(failed)?.message, group: replicas.map_err(failed)? };
-    problems::complete(&mut overview);
-    Ok(overview)
+    Ok(Overview { fleet: fleet.map_err(failed)?.message, group: replicas.map_err(failed)? })
 }
 
 /// Fetches the status, and repeats that until the timeout while the group has no working leader. An
-/// election is then not reported as an outage, nor a new group as one with unknown problems.
+/// election is then not reported as an outage.
 async fn fetch_with_leader(
     client: &Client,
     options: &CallOptions,
@@ -127,11 +121,7 @@ async fn fetch_with_leader(
     let (clock, started) = (&invocation.clock, invocation.clock.now());
     let mut overview = fetch_overview(client, options).await?;
     let must_wait = |overview: &Overview| {
-        let waited = clock.now().since(started);
-        let is_new = problems::states(&overview.fleet).is_some_and(|counts| counts.total() == 0)
-            && !navarch_fleet::Feature::Problems.is_in(overview.fleet.level);
-        waited < options.timeout
-            && (!overview.is_from_leader() || (is_new && waited < NEW_GROUP_WAIT))
+        !overview.is_from_leader() && clock.now().since(started) < options.timeout
     };
     while !options.stale && must_wait(&overview) {
         clock.sleep(ELECTION_POLL_INTERVAL).await;

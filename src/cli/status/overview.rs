@@ -107,7 +107,7 @@ impl Overview {
                 )
         });
         let lines = [
-            (true, "Nodes", node_counts(fleet).into()),
+            (true, "Nodes", problems::states(fleet).to_string().into()),
             (
                 wide || is_changing,
                 "Instances",
@@ -202,19 +202,6 @@ fn style(redundancy: Redundancy<'_>) -> CellStyle {
         (false, true) => CellStyle::Bad,
         (false, false) => CellStyle::Warning,
     }
-}
-
-/// Formats the node counts. An older group reports only the statuses of the API.
-pub(crate) fn node_counts(fleet: &api::GetFleetStatusResponse) -> String {
-    if let Some(counts) = problems::states(fleet) {
-        return counts.to_string();
-    }
-    let mut nodes = fleet.nodes_by_status.clone();
-    if let Some(draining) = nodes.get_mut(api::NodeStatus::Draining.as_str_name()) {
-        *draining = draining.saturating_sub(fleet.drained_nodes);
-    }
-    nodes.insert("NODE_STATUS_DRAINED".to_owned(), fleet.drained_nodes);
-    counts(&nodes, "NODE_STATUS")
 }
 
 /// Formats counts by status, such as `16 (15 active, 1 unhealthy)`. Zero counts are omitted.

@@ -1,5 +1,3 @@
-use navarch_api::redundancy::with_states;
-
 use super::*;
 
 fn replica(id: u64, voter: bool, last_contact_ms: Option<u64>) -> ReplicaInfo {
@@ -11,6 +9,7 @@ fn replica(id: u64, voter: bool, last_contact_ms: Option<u64>) -> ReplicaInfo {
         term: 7,
         applied_index: 90,
         last_contact_ms,
+        state: if last_contact_ms > Some(2_000) { "unreachable" } else { "live" }.to_owned(),
         ..Default::default()
     }
 }
@@ -18,16 +17,12 @@ fn replica(id: u64, voter: bool, last_contact_ms: Option<u64>) -> ReplicaInfo {
 fn overview() -> Overview {
     Overview {
         fleet: api::GetFleetStatusResponse {
-            nodes_by_status: [
-                ("NODE_STATUS_ACTIVE".to_owned(), 15),
-                ("NODE_STATUS_UNHEALTHY".to_owned(), 1),
-            ]
-            .into(),
+            nodes_by_state: [("active".to_owned(), 15), ("unhealthy".to_owned(), 1)].into(),
             pools: vec![api::PoolInfo { name: "training".to_owned(), ..Default::default() }],
             session: 42,
             ..Default::default()
         },
-        group: with_states(api::ListReplicasResponse {
+        group: api::ListReplicasResponse {
             replicas: vec![
                 replica(1, true, Some(80)),
                 replica(2, true, None),
@@ -37,17 +32,20 @@ fn overview() -> Overview {
             leader_id: 2,
             answered_by: 2,
             ..Default::default()
-        }),
+        },
     }
 }
 
 #[test]
 fn status_answered_by_a_follower_omits_replica_reachability_and_replication_progress() {
     let mut overview = overview();
-    let replicas = (1..=3).map(|id| ReplicaInfo { applied_index: 0, ..replica(id, true, None) });
+    let replicas = (1..=3).map(|id| ReplicaInfo {
+        applied_index: 0,
+        state: "unknown".to_owned(),
+        ..replica(id, true, None)
+    });
     overview.group.replicas = replicas.collect();
     overview.group.answered_by = 1;
-    overview.group = with_states(overview.group);
     let text = overview.render(0, false, Screen::default());
     assert!(text.contains("Redundancy: unknown") && !text.contains("1 of 3"), "{text}");
     let leader = text.lines().find(|line| line.starts_with("2 ")).unwrap();
@@ -121,7 +119,7 @@ fn status_shows_leader_voters_nodes_and_pools() {
         "Leader:     r2 (term 7, session 42)",
         "Voters:     2 of 3 reachable, 2 needed",
         "Redundancy: r3 is unreachable; no further voter may fail",
-        "Nodes:      16 (15 active, 1 unhealthy)",
+        "Nodes:      15 of 16 in service (1 unhealthy)",
         "training",
         "follower (unreachable)",
         "60s",
@@ -132,27 +130,12 @@ fn status_shows_leader_voters_nodes_and_pools() {
 }
 
 #[test]
-fn status_counts_drained_nodes_separately_from_draining_nodes() {
-    let mut overview = overview();
-    overview.fleet.nodes_by_status = [("NODE_STATUS_DRAINING".to_owned(), 3)].into();
-    for (drained, expected) in
-        [(0, "3 (3 draining)"), (1, "3 (2 draining, 1 drained)"), (3, "3 (3 drained)")]
-    {
-        overview.fleet.drained_nodes = drained;
-        let text = overview.render(0, false, Screen::default());
-        assert!(text.contains(expected), "{text}");
-    }
-}
-
-#[test]
-fn status_of_an_older_group_lists_the_problems_that_it_reports_and_never_says_none() {
+fn status_prints_the_first_problems_and_counts_the_others() {
     let mut overview = Overview::default();
-    problems::complete(&mut overview);
-    assert!(
-        overview.render(0, false, Screen::default()).contains("Problems:   unknown (the group")
-    );
-    overview.fleet.provider_warnings = vec!["a call failed".to_owned(); 12];
-    problems::complete(&mut overview);
+    let problem =
+        navarch_analysis::Problem::new(ProblemKind::Provider, "", "a call failed", "navarch");
+    (overview.fleet.problems, overview.fleet.problem_count) = (vec![problem.to_info(); 12], 12);
+    overview.fleet.problems_incomplete = UNWATCHED.to_owned();
     let text = overview.render(0, false, Screen::default());
     for part in ["12 or more", "provider (warning): a call failed\n  next: navarch", "\nand 2 more"]
     {
@@ -164,7 +147,6 @@ fn status_of_an_older_group_lists_the_problems_that_it_reports_and_never_says_no
 fn status_begins_with_the_problems_and_omits_raft_while_all_replicas_are_live() {
     let mut overview = overview();
     overview.group.replicas = vec![replica(1, true, Some(80)), replica(2, true, None)];
-    overview.group = with_states(overview.group);
     let text = "the circuit breaker of pool a is open, so nothing is replaced";
     let problem = navarch_analysis::Problem::new(ProblemKind::Breaker, "", text, "navarch list");
     let report = |name: &str| ControllerReport {

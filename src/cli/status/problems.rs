@@ -1,12 +1,11 @@
 //! The problems and the nodes that are out of service, as `status` and `top` print them.
 
-use navarch_analysis::{Problem, ProblemKind, Severity};
-use navarch_api::{node_counts::NodeCounts, redundancy};
-use navarch_fleet::{Feature, NodeState};
+use navarch_analysis::Severity;
+use navarch_api::node_counts::NodeCounts;
+use navarch_fleet::NodeState;
 use navarch_proto::api::{GetFleetStatusResponse, NodeInfo, ProblemInfo};
 use navarch_util::one_line;
 
-use super::overview::Overview;
 use crate::{
     node::rows::{outage_reason, state_cell},
     output::{Cell, CellStyle, Column, Screen, age, render, render_pairs},
@@ -22,43 +21,10 @@ const NODES: [Column; 5] = [
     Column::always("Reason"),
 ];
 
-/// Returns the number of nodes in each state, or `None` if the group is too old to report it.
-pub(super) fn states(fleet: &GetFleetStatusResponse) -> Option<NodeCounts> {
+/// Returns the number of nodes in each state.
+pub(crate) fn states(fleet: &GetFleetStatusResponse) -> NodeCounts {
     let counts = fleet.nodes_by_state.iter();
-    let counts = counts.filter_map(|(name, count)| Some((NodeState::named(name)?, *count)));
-    (!fleet.nodes_by_state.is_empty()).then(|| counts.collect())
-}
-
-/// Adds the problems that the other fields show, if the group cannot list them itself.
-pub(super) fn complete(Overview { fleet, group }: &mut Overview) {
-    if fleet.nodes_by_state.is_empty() {
-        fleet.problems_incomplete = "the group runs an older release".to_owned();
-        fleet.problems = redundancy::problems(group).iter().map(Problem::to_info).collect();
-        fleet.problem_count = u32::try_from(fleet.problems.len()).unwrap_or(u32::MAX);
-    } else if Feature::Problems.is_in(fleet.level) {
-        return;
-    }
-    let blocked = fleet.blocked_operations.iter().map(|one| {
-        format!(
-            "operation {} on node {} is blocked at step {}: {}",
-            one.id, one.node_id, one.step, one.message
-        )
-    });
-    let duplicates = fleet.duplicate_node_ids.iter().map(|id| {
-        format!("a second machine tried to register as node {id}; give each a unique --node-id")
-    });
-    for (kind, texts, next) in [
-        (ProblemKind::Provider, fleet.provider_warnings.clone(), "navarch config get"),
-        (ProblemKind::OperationBlocked, blocked.collect(), "navarch operation list"),
-        (ProblemKind::DuplicateNode, duplicates.collect(), "navarch list -o wide"),
-        (ProblemKind::HealthRule, fleet.failing_rules.clone(), "navarch config get"),
-    ] {
-        let is_listed = fleet.problems.iter().any(|one| one.kind == kind.name());
-        for text in texts.into_iter().filter(|_| !is_listed) {
-            fleet.problems.push(Problem::new(kind, "", text, next).to_info());
-            fleet.problem_count += 1;
-        }
-    }
+    counts.filter_map(|(name, count)| Some((NodeState::named(name)?, *count))).collect()
 }
 
 /// Formats the number of problems.
@@ -124,10 +90,9 @@ pub(super) fn out_of_service(fleet: &GetFleetStatusResponse, screen: Screen) -> 
     let rows: Vec<_> =
         fleet.unhealthy_nodes.iter().map(|node| row(node, &fleet.problems)).collect();
     let (shown, rest) = (rows.len(), "see `navarch list --state out-of-service`");
-    let title = match states(fleet).map(|counts| counts.count(NodeState::is_out_of_service)) {
-        Some(all) if all as usize <= shown => format!("Out of service: {all}"),
-        Some(all) => format!("Out of service: {all} (showing {shown}; {rest})"),
-        None => format!("Out of service: {shown} or more ({rest})"),
+    let title = match states(fleet).count(NodeState::is_out_of_service) {
+        all if all as usize <= shown => format!("Out of service: {all}"),
+        all => format!("Out of service: {all} (showing {shown}; {rest})"),
     };
     (shown > 0).then(|| format!("{title}\n{}", render(&NODES, &rows, false, screen)))
 }

@@ -1,14 +1,12 @@
 use std::{collections::HashMap, time::Duration};
 
 use clap::Args;
-use navarch_api::node_counts::NodeCounts;
 use navarch_client::{CallOptions, Client, rpc::GetCosts};
-use navarch_fleet::NodeState;
 use navarch_proto::api;
 
 use super::{
     fetch_overview,
-    overview::{Overview, node_counts, redundancy_line},
+    overview::{Overview, redundancy_line},
     problems,
 };
 use crate::{
@@ -81,14 +79,10 @@ impl TopArguments {
 async fn render_screen(client: &Client, invocation: &Invocation) -> Result<String, Failure> {
     const WHAT: &str = "read the fleet status";
     let options = CallOptions { prefer_leader: true, ..invocation.call_options() };
-    let (Overview { mut fleet, group }, costs) = tokio::try_join!(
+    let (Overview { fleet, group }, costs) = tokio::try_join!(
         fetch_overview(client, &options),
         invocation.call_on::<GetCosts>(client, WHAT, api::GetCostsRequest::default()),
     )?;
-    if fleet.nodes_by_state.is_empty() {
-        let nodes = crate::node::list::nodes(api::ListNodesRequest::default(), invocation).await?;
-        count_states(&mut fleet, &nodes);
-    }
     let screen = invocation.printer.screen();
     let costs_of: HashMap<_, _> = costs.costs.iter().map(|one| (one.name.as_str(), one)).collect();
     let pool = |pool: &api::PoolInfo| -> Vec<Cell> {
@@ -117,7 +111,10 @@ async fn render_screen(client: &Client, invocation: &Invocation) -> Result<Strin
     );
     let mut pairs: Vec<_> =
         fleet.pause.iter().map(|pause| crate::pause::line(pause, now_ms)).collect();
-    pairs.extend([("Problems", problems::summary(&fleet)), ("Nodes", node_counts(&fleet).into())]);
+    pairs.extend([
+        ("Problems", problems::summary(&fleet)),
+        ("Nodes", problems::states(&fleet).to_string().into()),
+    ]);
     pairs.extend((total.machines > 0 || total.dollars > 0.0).then(|| ("Cost", cost.into())));
     pairs.push(("Redundancy", redundancy_line(&group)));
     let rows: Vec<_> = fleet.pools.iter().map(pool).collect();
@@ -126,18 +123,4 @@ async fn render_screen(client: &Client, invocation: &Invocation) -> Result<Strin
     parts.extend((!rows.is_empty()).then(|| render(&POOLS, &rows, false, screen)));
     parts.extend(problems::out_of_service(&fleet, screen));
     Ok(parts.join("\n\n"))
-}
-
-/// Fills in the counts that an older group does not report.
-fn count_states(fleet: &mut api::GetFleetStatusResponse, nodes: &[api::NodeInfo]) {
-    let counts = |pool: Option<&str>| -> NodeCounts {
-        let nodes = nodes.iter().filter(|node| pool.is_none_or(|pool| node.pool == pool));
-        nodes.map(|node| (NodeState::of_info(node), 1)).collect()
-    };
-    fleet.nodes_by_state = counts(None).by_name().collect();
-    for pool in &mut fleet.pools {
-        let counts = counts(Some(&pool.name));
-        pool.in_service = Some(counts.count(NodeState::is_in_service));
-        pool.out_of_service = Some(counts.count(NodeState::is_out_of_service));
-    }
 }

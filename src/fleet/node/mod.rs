@@ -1,5 +1,6 @@
 //! Nodes: their registration, liveness, scheduling state and commands.
 
+pub(crate) mod agent_version;
 pub(crate) mod apply;
 mod blind_nodes;
 pub(crate) mod codec;

@@ -152,8 +152,7 @@ impl<'a> Places<'a> {
         zones.sort_by_key(|zone| placement.avoids(zone));
         if lacks_zone(pool, provider) {
             zones = offered(region);
-            // Successive launches rotate through the zones. Until the group is upgraded to feature
-            // level 2, this rotation is the only way to get past a zone without capacity.
+            // Successive launches rotate through the zones.
             let turn = placement.count.checked_rem(zones.len() as u64).unwrap_or(0);
             zones.rotate_left(usize::try_from(turn).unwrap_or(0));
         } else if zones.is_empty() {

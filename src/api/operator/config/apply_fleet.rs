@@ -1,13 +1,11 @@
 use std::collections::BTreeSet;
 
-use bytes::Bytes;
 use navarch_config::{configured, unenforceable_budget};
-use navarch_fleet::{Feature, FleetState, LIFECYCLE_LEVEL};
+use navarch_fleet::FleetState;
 use navarch_health::Policy;
 use navarch_proto::{
     api::{ApplyFleetRequest, ApplyFleetResponse},
     fleet::{ApplyFleetSpec, FleetSpec, PoolSpec, proposal::Kind},
-    frame,
 };
 use navarch_provider::launch::EXAMPLE_INSTANCE;
 use navarch_store::View;
@@ -52,33 +50,21 @@ pub(crate) async fn apply_fleet(
     }
 }
 
-/// Returns the feature level that an apply request needs. An older leader would ignore `pools`, and
-/// remove all other pools.
-pub(crate) fn level_of_apply(frame: &Bytes) -> u32 {
-    let request = frame::decode::<ApplyFleetRequest>(frame.clone()).unwrap_or_default();
-    let is_plain =
-        request.pools.is_empty() && request.rollback_to == 0 && request.reason.is_empty();
-    if is_plain { 0 } else { LIFECYCLE_LEVEL }
-}
-
 fn proposal(
     fleet: &FleetState,
     request: &ApplyFleetRequest,
     wanted: FleetSpec,
     changes: &[String],
 ) -> Kind {
-    let mut apply = ApplyFleetSpec {
+    Kind::ApplyFleetSpec(ApplyFleetSpec {
         spec: Some(wanted),
         force: request.force,
         reason: request.reason.clone(),
-        if_unchanged: fleet.supports(Feature::ConfigHistory),
+        if_unchanged: true,
+        changes: changes.join("; "),
+        compared_revision: fleet.spec_revision(),
         ..ApplyFleetSpec::default()
-    };
-    if fleet.supports(Feature::ConfigChanges) {
-        apply.changes = changes.join("; ");
-        apply.compared_revision = fleet.spec_revision();
-    }
-    Kind::ApplyFleetSpec(apply)
+    })
 }
 
 async fn attempt(
@@ -90,7 +76,7 @@ async fn attempt(
     let present = fleet.spec().map_or_else(FleetSpec::default, |spec| FleetSpec::clone(spec));
     let (mut wanted, mut warnings) = wanted(request, fleet, &present)?;
     secrets::restore(&present, &mut wanted)?;
-    warnings.extend(check_policy(&mut wanted, fleet.level())?.filter(|_| request.pools.is_empty()));
+    warnings.extend(check_policy(&mut wanted)?.filter(|_| request.pools.is_empty()));
     if !scope.is_all() {
         pool_operator::check(&present, &wanted)?;
     }
@@ -204,17 +190,9 @@ fn wanted(
 
 /// Checks that the health policy compiles, so that an invalid policy never enters the Raft log.
 /// Returns its warning.
-fn check_policy(wanted: &mut FleetSpec, level: u32) -> Result<Option<String>, Status> {
+fn check_policy(wanted: &mut FleetSpec) -> Result<Option<String>, Status> {
     let policy = Policy::complete(&mut wanted.policy_yaml)
         .map_err(|error| Status::invalid_argument(format!("health policy: {error}")))?;
-    if !Feature::Repairs.is_in(level) {
-        policy.for_first_release().map_err(|reason| {
-            Status::invalid_argument(format!(
-                "health policy: {reason} (this restriction applies while the group may have \
-                 replicas that run 0.1.0)"
-            ))
-        })?;
-    }
     Ok(policy.warning())
 }
 
@@ -291,9 +269,8 @@ fn left(fleet: &FleetState, block: &str, name: &str, force: bool) -> String {
 mod tests {
     use std::sync::Arc;
 
-    use navarch_fleet::HIGHEST_LEVEL;
     use navarch_host::{SharedRng, SystemSpawner};
-    use navarch_store::testing::{TestGroup, raise_level_to};
+    use navarch_store::testing::TestGroup;
 
     use super::*;
     use crate::{
@@ -326,22 +303,5 @@ mod tests {
         assert!(refusal(file("", 5, 3)).await.is_none());
         assert!(refusal(file("", 6, 2)).await.is_some());
         assert!(refusal(file("t: 1", 6, 2)).await.is_none());
-    }
-
-    #[tokio::test(flavor = "current_thread")]
-    async fn dry_run_refuses_keys_above_the_groups_feature_level() {
-        let (store, _) = TestGroup::at_level(2).leading(1);
-        let (spawner, rng) = (SystemSpawner::current(), SharedRng::seeded(1));
-        let api = LocalApi::new(store.clone(), Arc::default(), spawner, rng);
-        let dry_run = || {
-            let yaml = "pools: {racks: {external: {}}}".to_owned();
-            let request = ApplyFleetRequest { yaml, dry_run: true, ..Default::default() };
-            apply_fleet(api.call(Principal::Operator), request)
-        };
-        let refusal = dry_run().await.map(|answer| answer.message).unwrap_err();
-        assert!(refusal.message().contains("requires feature level 3"), "{refusal}");
-        raise_level_to(&store, HIGHEST_LEVEL);
-        assert!(!dry_run().await.unwrap().message.applied);
-        assert!(store.view().fleet.pool_spec("racks").is_none());
     }
 }

@@ -4,13 +4,12 @@
 use navarch_analysis::{
     Decision, Problem, ProblemKind, Remedy, dead_work_permission, decide, operation_info,
 };
-use navarch_fleet::{Feature, FleetState, LogTime, Mode, Node, NodeState, shell_command};
+use navarch_fleet::{FleetState, LogTime, Mode, Node, NodeState, shell_command};
 use navarch_proto::api::{Finding, FleetEvent, HealthStatus, NodeBrief, OperationInfo};
 
 use super::{
     lines::{finding, log_time, relative_to},
     operation::{later_steps, why_no_operation},
-    repair,
 };
 use crate::{durations::relative, sentences, shown_clauses::ShownClauses};
 
@@ -54,10 +53,7 @@ impl Facts<'_> {
         }
         let doing = match &info {
             Some(info) => Some(self.doing(info, &mut clauses)),
-            None if fleet.has_operations() => {
-                why_no_operation(fleet, node, now).map(|why| format!("nothing: {why}"))
-            }
-            None => repair::next(fleet, node),
+            None => why_no_operation(fleet, node, now).map(|why| format!("nothing: {why}")),
         };
         let breaker = self.findings.iter().find(|one| one.topic == "breaker");
         let breaker = breaker.filter(|_| self.state.is_failed());
@@ -115,9 +111,7 @@ impl Facts<'_> {
                     (!one.actor.is_empty()).then(|| format!(" by {}: {}", one.actor, one.reason));
                 format!("acknowledged{}; that expires {end}", by.unwrap_or_default())
             }
-            None if problem.is_hidden || !self.fleet.supports(Feature::Acknowledgments) => {
-                return None;
-            }
+            None if problem.is_hidden => return None,
             None => {
                 let command = shell_command("acknowledge --reason TEXT", self.node.id.as_str());
                 format!("{}; `{command}` silences it for a day", problem.severity().name())

@@ -1,5 +1,4 @@
-//! Describes a node's conditions (such as GPU faults) and holds (reasons why it is unschedulable),
-//! from feature level 2 on.
+//! Describes a node's conditions (such as GPU faults) and holds (reasons why it is unschedulable).
 
 use std::collections::BTreeSet;
 
@@ -74,7 +73,7 @@ pub(super) fn not_ready(fleet: &FleetState, node: &Node, now: LogTime) -> Option
             "the machine is kept while the node is in maintenance".to_owned()
         }
         Verdict::Unspecified if now < due => {
-            format!("`workload.join_timeout` ends {}", relative(due, now))
+            format!("`scheduler.join_timeout` ends {}", relative(due, now))
         }
         Verdict::Unspecified => {
             "the machine is kept, because it may be in use or about to recover".to_owned()

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use navarch_analysis::{node_problems, operation_info};
-use navarch_fleet::{Feature, FleetState, LogTime, describe_outcome};
+use navarch_fleet::{FleetState, LogTime, describe_outcome};
 use navarch_proto::api::{
     ExplainResponse, Finding, Incident, JobOutcome, JobRecord, OperationInfo,
 };
@@ -22,15 +22,11 @@ pub(super) fn explain(
     let newest = fleet.job_records().rev().filter(|job| is_named(job, id));
     let records: Vec<&JobRecord> = newest.take(MAX_RECORDS).collect();
     let Some(last) = records.first() else {
-        let why = match fleet.supports(Feature::JobRecords) {
-            true => {
-                "Navarch records only the jobs that a fault hit or that it signaled or ended, and \
-                 no processes of a lost node; use a Slurm job ID, a Pod's NAMESPACE/NAME, or a \
-                 process ID"
-            }
-            false => "jobs are recorded from feature level 3 on; see `navarch replica level`",
-        };
-        return Err(Status::not_found(format!("there is no record of job {id:?}: {why}")));
+        return Err(Status::not_found(format!(
+            "there is no record of job {id:?}: Navarch records only the jobs that a fault hit or that \
+             it signaled or ended, and no processes of a lost node; use a Slurm job ID, a Pod's \
+             NAMESPACE/NAME, or a process ID"
+        )));
     };
     let line = |job: &&JobRecord| {
         let topic = match job.outcome() {

@@ -22,7 +22,7 @@ use tonic::Status;
 
 #[cfg(test)]
 pub(crate) use self::conditions::findings as condition_findings;
-pub(crate) use self::{node::explain as explain_node, repair::next as next_repair};
+pub(crate) use self::node::explain as explain_node;
 pub(super) use self::{operation::outlook, pool::explain as explain_pool};
 
 use super::event::list_events::concerns;

@@ -12,7 +12,7 @@ use super::{
     lines::{breakers, finding, paused, when},
     operation, repair,
 };
-use crate::{agent::gpu_driver, call::unknown_node};
+use crate::call::unknown_node;
 
 const IN_OUTAGE: &str = "unreachable together with other nodes of its switch or NVLink domain";
 
@@ -40,7 +40,7 @@ pub(crate) fn explain(
     let why = why(fleet, node, is_overdue, now);
     let mut findings = vec![
         finding("administrative", administrative(node, now)),
-        finding("health", health(fleet, node, now)),
+        finding("health", health(node)),
         finding("liveness", liveness(fleet, node, is_overdue, now)),
     ];
     findings.extend(scheduler(node));
@@ -51,17 +51,9 @@ pub(crate) fn explain(
     // `health` line of the output already shows the request.
     let event = node.health.event.as_deref().filter(|event| event.requested_by.is_empty());
     findings.extend(event.map(|event| finding("event", describe_event(event))));
-    if fleet.has_operations() {
-        findings.extend(conditions::findings(fleet, node, now));
-        findings.extend(operation::findings(fleet, node, now));
-        findings.extend(repair::waits(fleet, node));
-    } else {
-        findings.extend(node.health.also.iter().map(|also| {
-            let at = when(also.at, now);
-            finding("also unhealthy", format!("according to {} {at}: {}", also.rule, also.reason))
-        }));
-        findings.extend(repair::findings(fleet, node, now));
-    }
+    findings.extend(conditions::findings(fleet, node, now));
+    findings.extend(operation::findings(fleet, node, now));
+    findings.extend(repair::waits(fleet, node));
     findings.extend(history(fleet, node, now));
     findings.extend(coverage::findings(node));
     let pool = node.pool.as_ref().map_or("", |pool| pool.as_str());
@@ -131,7 +123,7 @@ fn why(fleet: &FleetState, node: &Node, is_overdue: bool, now: LogTime) -> Strin
     };
     is_active.then(remark).flatten().unwrap_or_else(|| {
         match node.reason() {
-            "" if is_active || !fleet.has_operations() => "nothing is wrong with the node",
+            "" if is_active => "nothing is wrong with the node",
             "" => "no reason was given",
             reason => reason,
         }
@@ -160,7 +152,7 @@ fn administrative(node: &Node, now: LogTime) -> String {
     format!("{}{more}{reason}", node.administrative)
 }
 
-fn health(fleet: &FleetState, node: &Node, now: LogTime) -> String {
+fn health(node: &Node) -> String {
     let health = &node.health;
     let is_inconclusive = health.verdict == HealthStatus::Healthy
         && health.latched
@@ -188,31 +180,6 @@ fn health(fleet: &FleetState, node: &Node, now: LogTime) -> String {
     }
     if !names_rule && !health.reason.is_empty() {
         text += &format!(": {}", health.reason);
-    }
-    // From feature level 2, the health line omits how a fault clears, because each node condition
-    // has its own line for that.
-    if !health.latched || fleet.has_operations() {
-        return text;
-    }
-    text += &match gpu_driver::grace_ends(node) {
-        Some(end) if now < end => format!(
-            "; the unhealthy status is cleared once the GPU driver is running, and further \
-             unhealthy reports are not counted before {end}"
-        ),
-        Some(_) => "; the unhealthy status is cleared once the GPU driver is running".to_owned(),
-        None => "; the node remains unhealthy until `navarch uncordon --clear-faults`".to_owned(),
-    };
-    text += &format!("; unhealthy reports so far: {}", health.unhealthy_reports);
-    let spec = node.pool.as_ref().and_then(|pool| fleet.pool_spec(pool.as_str()));
-    text += &match spec {
-        Some(_) if fleet.repair(node).is_some() => String::new(),
-        Some(spec) if spec.auto_replace => {
-            format!(" of {} needed for replacement", spec.unhealthy_after)
-        }
-        Some(_) | None => "; the node will not be replaced automatically".to_owned(),
-    };
-    if let Some(at) = health.unhealthy_event_at {
-        text += &format!("; the first unhealthy event was reported {}", when(at, now));
     }
     text
 }
@@ -338,34 +305,25 @@ mod tests {
 
     #[tokio::test(flavor = "current_thread")]
     async fn node_explanation_still_shows_unhealthy_status_after_a_healthy_report() {
-        let advice = "; the node remains unhealthy until `navarch uncordon --clear-faults`";
-        for (level, advice) in [(1, advice), (navarch_fleet::HIGHEST_LEVEL, "")] {
-            let group = TestGroup::at_level(level);
-            let (store, _) = group.leading(1);
-            let accept = |kind| propose(&store, kind, &Author::caller("agent")).unwrap();
-            let request = RegisterNodeRequest { node_id: "n".to_owned(), ..Default::default() };
-            accept(Kind::RegisterNode(RegisterNode {
-                request: Some(request),
-                ..Default::default()
+        let group = TestGroup::new();
+        let (store, _) = group.leading(1);
+        let accept = |kind| propose(&store, kind, &Author::caller("agent")).unwrap();
+        let request = RegisterNodeRequest { node_id: "n".to_owned(), ..Default::default() };
+        accept(Kind::RegisterNode(RegisterNode { request: Some(request), ..Default::default() }));
+        for (events, rule) in [(HealthStatus::Unhealthy, "fatal-xid"), (HealthStatus::Healthy, "")]
+        {
+            accept(Kind::RecordVerdict(RecordVerdict {
+                node_id: "n".to_owned(),
+                verdict: events.into(),
+                events: events.into(),
+                rule: rule.to_owned(),
+                node_incarnation: 1,
+                ..RecordVerdict::default()
             }));
-            for (events, rule) in
-                [(HealthStatus::Unhealthy, "fatal-xid"), (HealthStatus::Healthy, "")]
-            {
-                accept(Kind::RecordVerdict(RecordVerdict {
-                    node_id: "n".to_owned(),
-                    verdict: events.into(),
-                    events: events.into(),
-                    rule: rule.to_owned(),
-                    node_incarnation: 1,
-                    ..RecordVerdict::default()
-                }));
-            }
-            let now = store.log_time();
-            let explained = explain(&store.view().fleet, "n", &Default::default(), now).unwrap();
-            let health = explained.findings.iter().find(|one| one.topic == "health").unwrap();
-            let expected =
-                format!("healthy in its latest report, but marked unhealthy by fatal-xid{advice}");
-            assert!(health.text.starts_with(&expected), "{}", health.text);
         }
+        let now = store.log_time();
+        let explained = explain(&store.view().fleet, "n", &Default::default(), now).unwrap();
+        let health = explained.findings.iter().find(|one| one.topic == "health").unwrap();
+        assert_eq!(health.text, "healthy in its latest report, but marked unhealthy by fatal-xid");
     }
 }

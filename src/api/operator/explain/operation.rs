@@ -1,5 +1,4 @@
-//! Describes a node's repair or other operation, or why a faulty node has none, from feature level
-//! 2 on.
+//! Describes a node's repair or other operation, or why a faulty node has none.
 
 use navarch_analysis::{Remedy, decide, needs_refresh, operation_info};
 use navarch_fleet::{FleetState, LogTime, Node, Step};

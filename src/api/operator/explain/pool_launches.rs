@@ -1,6 +1,6 @@
 //! Explains why a pool's launches are refused or fail.
 
-use navarch_fleet::{Feature, FleetState, LaunchFailures, LogTime, Offering, Pool};
+use navarch_fleet::{FleetState, LaunchFailures, LogTime, Offering, Pool};
 use navarch_proto::{
     api::Finding,
     fleet::{FailureKind, PoolProvider, PoolSpec},
@@ -60,8 +60,7 @@ pub(super) fn backoffs(fleet: &FleetState, spec: &PoolSpec, now: LogTime) -> Vec
         let fits = |entry: &PoolProvider| {
             let is_same_market = *entry.reservation == **reservation
                 && (*entry.market == **market || (market.is_empty() && entry.on_demand_base > 0));
-            is_launched(entry, &key.instance_type)
-                && (is_same_market || !fleet.supports(Feature::Markets))
+            is_launched(entry, &key.instance_type) && is_same_market
         };
         let is_in_zones = zone.is_empty()
             || spec.zones.is_empty()

@@ -1,5 +1,5 @@
 //! Describes a pool's repairs and other node operations, and its machines that are in maintenance
-//! or only monitored (observe mode), from feature level 2 on.
+//! or only monitored (observe mode).
 
 use navarch_analysis::operation_info;
 use navarch_fleet::{Cause, FleetState, LogTime, Now, OperationState, Pool, RolloutState};
@@ -17,9 +17,6 @@ const MAX_OPERATIONS: usize = 10;
 /// Lists the pool's node operations, blocked ones first, and counts its machines that are in
 /// maintenance or only monitored (observe mode).
 pub(super) fn findings(fleet: &FleetState, pool: &Pool, clocks: Now) -> Vec<Finding> {
-    if !fleet.has_operations() {
-        return Vec::new();
-    }
     let now = clocks.fleet;
     let name = pool.name.as_str();
     let own = fleet.operations().filter(|(node, _)| node.pool.as_ref() == Some(&pool.name));

@@ -12,7 +12,7 @@ use navarch_analysis::instance_info;
 use navarch_fleet::{FleetState, Instance, InstanceState};
 use navarch_proto::{
     api::{AdoptInstanceRequest, AdoptInstanceResponse},
-    fleet::{AdoptMachine, ScalePool, proposal::Kind},
+    fleet::{AdoptMachine, proposal::Kind},
 };
 use navarch_provider::{Machine, MachineState, Provider, ProviderError, drift, labels};
 use tonic::Status;
@@ -23,10 +23,6 @@ use crate::{
     errors::{from_rejection, with_clear_faults},
     operator::provider::providers::{provider, refused, within},
 };
-
-/// The feature level from which a single log entry both adopts a machine into a pool and changes
-/// the pool's target size.
-const LEVEL: u32 = 2;
 
 pub(crate) async fn adopt_instance(
     call: Call,
@@ -72,7 +68,6 @@ async fn record(
     provider: &dyn Provider,
 ) -> Result<u64, Status> {
     let AdoptInstanceRequest { provider: name, provider_ref: id, pool, reason } = request;
-    let level = fleet.level();
     // The creation time is omitted so that the machine's earlier cost does not count against the
     // pool's cost budget.
     let adopt = AdoptMachine {
@@ -81,12 +76,12 @@ async fn record(
         provider: name.clone(),
         provider_ref: id.clone(),
         reason: if reason.is_empty() { "adopted by an operator" } else { reason }.to_owned(),
-        by_operator: level >= LEVEL,
+        by_operator: true,
         ..AdoptMachine::default()
     };
-    let target = fleet.check_adoption(&adopt).map_err(|rejection| from_rejection(&rejection));
+    let checked = fleet.check_adoption(&adopt).map_err(|rejection| from_rejection(&rejection));
     let is_unhealthy = fleet.node(id).is_some_and(|node| node.health.latched);
-    let target = target.map_err(|one| if is_unhealthy { with_clear_faults(one) } else { one })?;
+    checked.map_err(|one| if is_unhealthy { with_clear_faults(one) } else { one })?;
     let machine = read_machine(call, request, fleet, provider).await?;
     check_fit(fleet, request, &machine).map_err(Status::failed_precondition)?;
     let probe = BTreeMap::from([(labels::PROVIDER.to_owned(), name.clone())]);
@@ -96,15 +91,6 @@ async fn record(
     let adopt = AdoptMachine { region, zone, instance_type, price_per_hour, ..adopt };
     let author = call.operator_once("AdoptInstance", request);
     let committed = call.propose(Kind::AdoptMachine(adopt), &author).await?;
-    // Below feature level 2, changing the pool's target size needs a second log entry. That is safe
-    // only during the pause after a snapshot restore, when the pool cannot be scaled down between
-    // the two entries.
-    if level < LEVEL && fleet.pool(pool).is_some_and(|pool| pool.target != target) {
-        let reason = format!("machine {id} was adopted");
-        let scale = ScalePool { pool: pool.clone(), target, reason, ..ScalePool::default() };
-        let author = call.operator_once("AdoptInstance/ScalePool", request);
-        return Ok(call.propose(Kind::ScalePool(scale), &author).await?.index);
-    }
     Ok(committed.index)
 }
 

@@ -1,6 +1,5 @@
-use bytes::Bytes;
 use navarch_analysis::{clear_for_operator, instance_info};
-use navarch_fleet::{Feature, FleetState, Instance, LogTime, SchedulingState};
+use navarch_fleet::{FleetState, Instance, LogTime, SchedulingState};
 use navarch_proto::{
     api::{
         JobRecord, TerminateInstanceRequest, TerminateInstanceResponse, TerminateOrphansRequest,
@@ -25,7 +24,6 @@ pub(crate) async fn terminate_instance(
     let fleet = call.api.store.view().fleet;
     let instance = require_instance(&fleet, &request.instance_id)?;
     let (witness, jobs) = evidence(&fleet, &call.api.liveness, instance, &request, call.now())?;
-    let is_stored = fleet.supports(Feature::Occupancy);
     let instance_id = instance.id.to_string();
     let terminate = TerminateInstance {
         instance_id: instance_id.clone(),
@@ -35,8 +33,8 @@ pub(crate) async fn terminate_instance(
             request.reason
         },
         instance_revision: 0,
-        witness: if is_stored { witness.into() } else { 0 },
-        jobs: if is_stored { jobs } else { Vec::new() },
+        witness: witness.into(),
+        jobs,
     };
     let committed = call.propose(Kind::TerminateInstance(terminate), &author).await?;
     let fleet = call.api.store.view().fleet;
@@ -77,21 +75,18 @@ pub(crate) fn evidence(
         return Ok((Witness::Unspecified, Vec::new()));
     };
     let (id, seen) = (&node.id, liveness.observe(fleet, node, now));
-    let ends_all = || Ok((Witness::Busy, seen.occupancy.jobs().to_vec()));
-    let drain = match node.administrative {
-        _ if request.force => return ends_all(),
-        SchedulingState::Draining(drain) if drain.drained || request.after_deadline => drain,
-        _ => {
-            return Err(Status::failed_precondition(format!(
-                "node {id} on instance {} is not drained and may have work; drain it first, or force the termination",
-                instance.id
-            )));
-        }
-    };
-    // Below level 3, a drain also finishes at its deadline. Below level 2, no webhook is asked again.
-    let is_final = drain.is_overdue(now) || !(fleet.has_operations() || fleet.has_scheduler(node));
-    if drain.drained && is_final && !fleet.supports(Feature::Occupancy) {
-        return ends_all();
+    if request.force {
+        return Ok((Witness::Busy, seen.occupancy.jobs().to_vec()));
+    }
+    let is_drained = matches!(
+        node.administrative,
+        SchedulingState::Draining(drain) if drain.drained || request.after_deadline
+    );
+    if !is_drained {
+        return Err(Status::failed_precondition(format!(
+            "node {id} on instance {} is not drained and may have work; drain it first, or force the termination",
+            instance.id
+        )));
     }
     match clear_for_operator(node, &seen, request.after_deadline, now) {
         Ok(clearance) => Ok((clearance.witness(), clearance.jobs().to_vec())),
@@ -99,9 +94,4 @@ pub(crate) fn evidence(
             "node {id} is not known to be free; wait for {work} to end, or force the termination"
         ))),
     }
-}
-
-/// Returns feature level 1, because a leader of the first release lacks this method.
-pub(crate) fn level_of_termination(_: &Bytes) -> u32 {
-    1
 }

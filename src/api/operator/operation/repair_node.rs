@@ -1,11 +1,7 @@
-use bytes::Bytes;
-use navarch_fleet::{
-    Cause, FleetState, LIFECYCLE_LEVEL, LogTime, Node, OperationId, RepairAction, Step,
-};
+use navarch_fleet::{Cause, FleetState, LogTime, Node, OperationId, RepairAction, Step};
 use navarch_proto::{
     api::{RepairNodeRequest, RepairNodeResponse},
     fleet::{CreateOperation, proposal::Kind},
-    frame,
 };
 use navarch_store::Author;
 use tonic::Status;
@@ -13,7 +9,6 @@ use tonic::Status;
 use super::operations;
 use crate::{
     call::{Answer, Call, require_node_id, unknown_node},
-    compat::repair_request::mark_unhealthy,
     operator::explain::outlook,
 };
 
@@ -41,9 +36,6 @@ pub(crate) async fn repair_node(
         "" => format!("{} requested {}", author.actor, action.name()),
         reason => reason.to_owned(),
     };
-    if !fleet.has_operations() {
-        return mark_unhealthy(&call, &fleet, node, action, reason, &author).await;
-    }
     let create = CreateOperation {
         node_id: request.node_id,
         cause: Cause::Operator.to_string(),
@@ -74,9 +66,6 @@ pub(crate) fn preview_repair(
 ) -> Result<String, String> {
     check(fleet, node, action)?;
     let name = action.name();
-    if !fleet.has_operations() {
-        return Ok(format!("{name} would be requested"));
-    }
     fleet.check_repair_request(node, Step::of_repair(action), now)?;
     Ok(match crate::operator::instance::adopt_mode::suspension(fleet) {
         Some(why) => format!("{name} would be requested, but would not start: {why}"),
@@ -88,13 +77,6 @@ pub(crate) fn preview_repair(
             format!("{name} would be requested at once, and would wait {wait}")
         }
     })
-}
-
-/// Returns the feature level that a repair request needs. A leader of an earlier release would
-/// ignore `dry_run`.
-pub(crate) fn level_of_repair(frame: &Bytes) -> u32 {
-    let request = frame::decode::<RepairNodeRequest>(frame.clone());
-    if request.is_ok_and(|request| request.dry_run) { LIFECYCLE_LEVEL } else { 1 }
 }
 
 async fn create_operation(
@@ -121,20 +103,11 @@ fn check(fleet: &FleetState, node: &Node, action: RepairAction) -> Result<(), St
     if node.is_gone() {
         return Err(format!("node {id} is terminated: there is nothing to repair"));
     }
-    // Below feature level 2, a pause does not stop the repair of a standalone node.
-    let can_be_paused = node.instance_id.is_some() || fleet.has_operations();
-    if let Some(pause) = fleet.pause_of_node(node).filter(|_| can_be_paused) {
+    if let Some(pause) = fleet.pause_of_node(node) {
         return Err(format!("{pause}, so no repairs run; run {} first", pause.remedy()));
     }
     if let Some(restriction) = fleet.restriction(node) {
         return Err(restriction.with_remedy(navarch_fleet::Mode::Repair));
-    }
-    // While the fleet is suspended, such as after a snapshot restore, a repair is rejected below
-    // feature level 2. From level 2 on, it is accepted and waits until the fleet is resumed.
-    if let Some(why) =
-        crate::operator::instance::adopt_mode::suspension(fleet).filter(|_| !fleet.has_operations())
-    {
-        return Err(format!("no repair can start: {why}"));
     }
     match action {
         RepairAction::Replace if fleet.external_pool_of(node).is_some() => Ok(()),
@@ -157,6 +130,9 @@ fn check(fleet: &FleetState, node: &Node, action: RepairAction) -> Result<(), St
                 "node {id} is lost as of {at}: its agent cannot receive the {name} command"
             ))
         }
+        _ if node.has_outdated_agent() => Err(format!(
+            "the agent of node {id} is too old to run {name}; upgrade it, or replace the machine"
+        )),
         _ if !node.allows_repair(action) => Err(format!(
             "the agent of node {id} is not configured to run {name}; start it with --diagnostic \
              \"{name}=/PROGRAM\""

@@ -1,9 +1,7 @@
-use bytes::Bytes;
 use navarch_fleet::{FleetState, LogTime, Node};
 use navarch_proto::{
     api::{PausePoolRequest, PausePoolResponse},
     fleet::{PausePool, proposal::Kind},
-    frame,
 };
 use tonic::Status;
 
@@ -67,11 +65,4 @@ pub(crate) fn overdue_drain(fleet: &FleetState, node: &Node, now: LogTime) -> Op
     // A drained node is included, because jobs can outlast a drain or start after it.
     let (id, when) = (&node.id, relative(deadline, now));
     Some(format!("the drain deadline of node {id} was {when}, so any jobs on it may be ended now"))
-}
-
-/// Returns the feature level that a pause request needs. A leader at level 0 would ignore the
-/// duration and pause indefinitely.
-pub(crate) fn level_of_pause(frame: &Bytes) -> u32 {
-    let request = frame::decode::<PausePoolRequest>(frame.clone());
-    request.map_or(0, |request| u32::from(request.duration_ms != 0))
 }

@@ -1,9 +1,7 @@
-use bytes::Bytes;
 use navarch_fleet::{FleetState, Instance, LogTime, Node};
 use navarch_proto::{
     api::{ScalePoolRequest, ScalePoolResponse, SurplusInstance},
     fleet::{ProviderSpec, ScalePool, proposal::Kind},
-    frame,
 };
 use navarch_scaling::ScaleDownPlan;
 use navarch_store::liveness::Liveness;
@@ -125,11 +123,4 @@ fn growth_obstacle(fleet: &FleetState, request: &ScalePoolRequest, now: LogTime)
         _ => crate::operator::instance::adopt_mode::suspension(fleet)
             .or_else(|| (!pool.held_reason.is_empty()).then(|| pool.held_reason.to_string())),
     }
-}
-
-/// Returns the feature level that a scale request needs. A leader at level 0 would ignore `dry_run`
-/// and really scale the pool.
-pub(crate) fn level_of_scale(frame: &Bytes) -> u32 {
-    let request = frame::decode::<ScalePoolRequest>(frame.clone());
-    request.map_or(0, |request| u32::from(request.dry_run || !request.reason.is_empty()))
 }

@@ -1,13 +1,12 @@
 use std::sync::Arc;
 
-use navarch_fleet::HIGHEST_LEVEL;
 use navarch_proto::{
     api::{GpuInfo, GpuMetrics, NodeCommandType, NodeMetadata, RegisterNodeRequest},
     fleet::{QueueCommand, RegisterNode, proposal::Kind},
 };
 use navarch_store::{
     Author, FleetStore,
-    testing::{START_MS, TestGroup, propose, raise_level_to},
+    testing::{START_MS, TestGroup, propose},
 };
 
 use super::*;
@@ -15,7 +14,7 @@ use super::*;
 const LINUX: &str = "6.8.0";
 const DAY_MS: u64 = 86_400_000;
 
-/// A group at feature level 0, and its leader's record.
+/// A group, and its leader's record.
 struct Leader {
     _group: TestGroup,
     store: FleetStore,
@@ -24,9 +23,8 @@ struct Leader {
 
 impl Leader {
     fn new() -> Self {
-        let group = TestGroup::at_level(0);
+        let group = TestGroup::new();
         let (store, _) = group.leading(1);
-        assert_eq!(store.view().fleet.level(), 0);
         Self { _group: group, store, incomplete: IncompleteRegistrations::default() }
     }
 
@@ -36,10 +34,6 @@ impl Leader {
 
     fn fleet(&self) -> Arc<FleetState> {
         self.store.view().fleet
-    }
-
-    fn raise_level(&self) {
-        raise_level_to(&self.store, HIGHEST_LEVEL);
     }
 
     /// Stores a node with one GPU, as another leader would.
@@ -58,10 +52,10 @@ impl Leader {
     }
 
     /// Registers a node with this leader, and stores no boot ID.
-    fn register(&self, id: &str, kernel: &str, is_incomplete: bool) {
+    fn register(&self, id: &str, kernel: &str) {
         self.store_node(id, kernel, "");
         let fleet = self.fleet();
-        self.incomplete.record(&fleet, fleet.node(id).unwrap(), is_incomplete);
+        self.incomplete.record(&fleet, fleet.node(id).unwrap());
     }
 
     fn heartbeat(&self, id: &str, gpus: usize, after_ms: u64) -> Option<Duration> {
@@ -77,23 +71,17 @@ impl Leader {
 }
 
 #[tokio::test]
-async fn node_whose_boot_id_was_omitted_is_asked_to_register_once_the_level_has_risen() {
+async fn node_without_a_boot_id_is_asked_until_it_has_registered_again() {
     let leader = Leader::new();
-    leader.register("early", "simulated", true);
-    leader.register("complete", LINUX, false);
-    assert!(!leader.asks("early", 0));
-    raise_level_to(&leader.store, 1);
+    leader.store_node("early", LINUX, "");
     assert_eq!([leader.asks("early", 0), leader.asks("early", 30_000)], [true, false]);
-    assert!(!leader.asks("complete", 0));
-    leader.store_node("early", "simulated", "boot-1");
-    leader.raise_level();
+    leader.store_node("early", LINUX, "boot-1");
     assert!(!leader.asks("early", DAY_MS));
 }
 
 #[tokio::test]
 async fn node_that_an_earlier_leader_stored_without_a_boot_id_is_asked_if_it_runs_on_linux() {
     let leader = Leader::new();
-    leader.raise_level();
     for (id, kernel, boot_id, is_asked) in [
         ("agent", LINUX, "", true),
         ("complete", LINUX, "boot-1", false),
@@ -110,9 +98,8 @@ async fn agent_that_has_no_boot_id_or_ignores_the_request_is_not_asked_forever()
     let leader = Leader::new();
     leader.store_node("no-boot-id", LINUX, "");
     leader.store_node("ignores", LINUX, "");
-    leader.raise_level();
     assert!(leader.asks("no-boot-id", 0));
-    leader.register("no-boot-id", LINUX, false);
+    leader.register("no-boot-id", LINUX);
     let requests = |id: &str| (1..10_u64).filter(|day| leader.asks(id, day * DAY_MS)).count();
     assert_eq!([requests("no-boot-id"), requests("ignores")], [0, usize::from(MAX_REQUESTS)]);
 }
@@ -129,7 +116,6 @@ async fn node_is_not_asked_to_register_while_a_gpu_is_missing_or_a_repair_is_pen
         parameters: [("boot_id".to_owned(), String::new())].into_iter().collect(),
         deadline_ms: START_MS + DAY_MS,
     }));
-    leader.raise_level();
     assert!(!leader.asks("repaired", 0));
     assert_eq!(leader.heartbeat("missing", 0, 0), None);
     assert!(leader.asks("missing", 30_000));
@@ -145,17 +131,12 @@ fn requests_to_register_again_stay_within_the_registration_rate() {
 }
 
 #[tokio::test]
-async fn serial_number_is_omitted_below_feature_level_3_and_requested_from_then_on() {
+async fn gpu_identity_is_requested_only_while_the_node_has_all_its_gpus() {
     let leader = Leader::new();
     leader.store_node("n", LINUX, "");
-    for (level, is_stored) in [(2, false), (3, true)] {
-        raise_level_to(&leader.store, level);
-        let fleet = leader.fleet();
-        let mut gpus = [GpuInfo { serial_number: "1654".to_owned(), ..GpuInfo::default() }];
-        assert_eq!(accept_gpu_identity(&fleet, &mut gpus), is_stored);
-        assert_eq!(gpus[0].serial_number == "1654", is_stored);
-        let node = fleet.node("n").unwrap();
-        let request = leader.incomplete.request_gpu_identity(&fleet, node, None, START_MS);
-        assert_eq!(request.is_some(), is_stored);
-    }
+    let fleet = leader.fleet();
+    let node = fleet.node("n").unwrap();
+    let asks = |metrics| leader.incomplete.request_gpu_identity(&fleet, node, metrics, START_MS);
+    let no_gpus = NodeMetrics::default();
+    assert!(asks(None).is_some() && asks(Some(&no_gpus)).is_none());
 }

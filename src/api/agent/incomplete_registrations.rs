@@ -1,13 +1,12 @@
-//! Completes the registrations that were made at feature level 0, which stores neither a boot ID nor
-//! a node secret. Once the level has risen, the leader answers one heartbeat of such a node with
-//! `not_found`, on which the agents of every release register again.
-//! The identities of GPUs, which need feature level 3, are completed in the same way.
+//! Completes the registrations that early releases stored without a boot ID, a node secret or the
+//! identities of the GPUs. The leader answers one heartbeat of such a node with `not_found`, on
+//! which the agent registers again.
 
 use std::{collections::HashMap, time::Duration};
 
-use navarch_fleet::{AGENT_LABEL, Cause, Feature, FleetState, InstanceState, Node, NodeNumber};
+use navarch_fleet::{AGENT_LABEL, Cause, FleetState, InstanceState, Node, NodeNumber};
 use navarch_host::{Mutex, MutexGuard};
-use navarch_proto::api::{GpuInfo, NodeMetrics};
+use navarch_proto::api::NodeMetrics;
 
 use crate::turns::Turns;
 
@@ -20,29 +19,13 @@ const REPEAT_AFTER_MS: u64 = 300_000;
 /// heartbeat, so that its state cannot change much between the request and its registration.
 const MAX_DELAY: Duration = Duration::from_secs(1);
 
-/// Returns whether the group's feature level can store a node's boot ID and secret.
-pub(crate) fn stores_whole_registration(fleet: &FleetState) -> bool {
-    fleet.supports(Feature::NodeSecrets)
-}
-
-/// Returns whether `gpus` have identities that the group can store, and removes them if it cannot.
-pub(crate) fn accept_gpu_identity(fleet: &FleetState, gpus: &mut [GpuInfo]) -> bool {
-    let is_accepted = fleet.supports(Feature::Evidence);
-    for gpu in gpus.iter_mut().filter(|_| !is_accepted) {
-        gpu.serial_number.clear();
-        gpu.board_part_number.clear();
-        gpu.inforom_version.clear();
-    }
-    gpus.iter().any(GpuInfo::has_identity)
-}
-
 /// The leader's record of which nodes must register again.
 #[derive(Debug, Default)]
 pub(crate) struct IncompleteRegistrations(Mutex<Records>);
 
 #[derive(Debug, Default)]
 struct Records {
-    /// The nodes without a secret. A node that has one registered above feature level 0.
+    /// The nodes without a secret. A node that has one is complete.
     nodes: HashMap<u32, Record>,
     /// The times are durations since the Unix epoch.
     turns: Turns<Duration>,
@@ -57,10 +40,10 @@ struct Record {
 }
 
 impl IncompleteRegistrations {
-    /// Records whether anything was omitted from the registration that `node` has just made.
-    pub(crate) fn record(&self, fleet: &FleetState, node: &Node, is_incomplete: bool) {
+    /// Records that `node` has just registered, so that it is not asked again.
+    pub(crate) fn record(&self, fleet: &FleetState, node: &Node) {
         if node.secret.is_none() {
-            self.lock().insert(fleet, node, is_incomplete);
+            self.lock().insert(fleet, node, false);
         }
     }
 
@@ -72,7 +55,7 @@ impl IncompleteRegistrations {
         metrics: Option<&NodeMetrics>,
         now_ms: u64,
     ) -> Option<Duration> {
-        if !stores_whole_registration(fleet) || node.secret.is_some() {
+        if node.secret.is_some() {
             return None;
         }
         let mut records = self.lock();
@@ -101,9 +84,7 @@ impl IncompleteRegistrations {
         now_ms: u64,
     ) -> Option<Duration> {
         // An operation may depend on the heartbeat's response, which the request would replace.
-        let is_due = fleet.supports(Feature::Evidence)
-            && node.operation().is_none()
-            && can_register_safely(fleet, node, metrics);
+        let is_due = node.operation().is_none() && can_register_safely(fleet, node, metrics);
         let rate = fleet.settings().max_registrations_per_second;
         is_due.then(|| self.lock().take_turn(now_ms, rate))?
     }
@@ -133,8 +114,8 @@ impl Records {
 }
 
 /// Returns whether a node that another leader registered has no boot ID, although its agent should
-/// have one. The state does not record the feature level of a registration. Simulated nodes and load
-/// generators have no boot ID, and report no Linux release either.
+/// have one. Simulated nodes and load generators have no boot ID, and report no Linux release
+/// either.
 fn lacks_boot_id(node: &Node) -> bool {
     if !node.boot_id().is_empty() {
         return false;
