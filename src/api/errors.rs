@@ -63,7 +63,9 @@ fn unavailable(message: String, effect: &'static str) -> Status {
 
 /// Converts a state machine rejection to a status.
 pub(super) fn from_rejection(rejection: &Rejection) -> Status {
-    Status::new(code(rejection.code()), rejection.message.clone())
+    // A stored text cannot change, and one of them names a verb that has been renamed.
+    let message = rejection.message.replace("`navarch node reset ", "`navarch node reset-secret ");
+    Status::new(code(rejection.code()), message)
 }
 
 /// Completes a rejection that advises an uncordon to override a fault or a notice. The state machine
