@@ -329,6 +329,14 @@ impl Call {
         proposed.map_err(|error| errors::from_propose(&error))
     }
 
+    /// Saves a backup and raises the group's feature level on behalf of the caller.
+    pub(super) async fn raise_level(&self, level: u32, author: &Author) -> Result<(), Status> {
+        let caller =
+            Caller { token_id: self.context.principal.token_id(), origin: self.context.origin };
+        let raised = self.api.store.raise_level(level, caller, author).await;
+        raised.map_err(|error| errors::from_propose(&error))
+    }
+
     /// Returns the fleet state at the requested consistency level, limited to the pools in the
     /// caller's scope.
     pub(super) async fn view(&self) -> Result<View, Status> {

@@ -4,7 +4,7 @@ use navarch_api::is_node_secret;
 use navarch_host::{Clock, FakeClock};
 use navarch_proto::{
     api::RegisterNodeRequest,
-    fleet::{RegisterNode, SetLevel, proposal::Kind},
+    fleet::{RegisterNode, proposal::Kind},
 };
 use navarch_store::{Author, FleetStore};
 
@@ -36,7 +36,6 @@ pub fn verification_ns(nodes: usize, duration: Duration, clock: &Clock) -> Resul
 /// Registers `nodes` nodes and returns their agents' tokens.
 fn register(store: &FleetStore, nodes: usize) -> Result<Vec<String>, String> {
     let author = Author::caller("operator");
-    propose(store, Kind::SetLevel(SetLevel { level: 1 }), &author)?;
     let add = |number: usize| {
         let node_id = format!("gpu-{number:07}");
         let secret = blake3::hash(node_id.as_bytes()).to_hex();

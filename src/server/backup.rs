@@ -9,6 +9,7 @@ use std::{
 use navarch_cluster::{Replica, ReplicaConfig, StartError};
 use navarch_config::BackupConfig;
 use navarch_controllers::{EarlierBackup, FindEarlierBackup};
+use navarch_fleet::FleetState;
 use navarch_store::{
     FleetStore,
     backup::{BackupDirectory, BackupParts, Backups, Outcomes, Owner, find_program},
@@ -55,9 +56,9 @@ fn has_room_beside(data_dir: &Path) -> bool {
     own.dev() == parent.dev() && parent.mode() & 0o002 == 0
 }
 
-/// Adds the backup controller to `controllers` unless backups are off. Warns at startup if
-/// backups would fail on this replica, which might otherwise go unnoticed until it becomes the
-/// leader.
+/// Adds the backup controller to `controllers` unless backups are off. The backup before a rise of
+/// the feature level is saved in any case. Warns at startup if scheduled backups would fail on this
+/// replica, which might otherwise go unnoticed until it becomes the leader.
 pub(super) fn add(
     controllers: ControllerSet,
     options: &Options,
@@ -67,28 +68,33 @@ pub(super) fn add(
     outcomes: Arc<Outcomes>,
 ) -> ControllerSet {
     let config = settings(options);
-    if config.every.is_zero() {
-        return controllers;
-    }
     let name = options.config.replica.name.clone();
-    // Backups that the operator has not configured do not pause a group that is started anew.
-    let reports_to = options.plugins.extra.backup.as_ref().map(|_| replica.clone());
-    prepare(&config, reports_to, &name, host, &outcomes);
-    let (replica, store, spawner) = (replica.clone(), store.clone(), Arc::clone(&host.spawner));
-    Arc::new(move || {
-        // Controllers are built only after this replica becomes the leader, so the group id is
-        // known.
+    let is_scheduled = !config.every.is_zero();
+    if is_scheduled {
+        // Backups that the operator has not configured do not pause a group that is started anew.
+        let reports_to = options.plugins.extra.backup.as_ref().map(|_| replica.clone());
+        prepare(&config, reports_to, &name, host, &outcomes);
+    }
+    let (replica, spawner) = (replica.clone(), Arc::clone(&host.spawner));
+    let parts = move |fleet: &FleetState| {
+        // Only a leader saves backups, so the group id is known.
         let group_id = replica.status().cluster_id.unwrap_or_default();
-        let owner = Owner::new(&name, store.view().fleet.cluster_id(&group_id));
-        let parts = BackupParts {
+        BackupParts {
             config: config.clone(),
-            owner,
+            owner: Owner::new(&name, fleet.cluster_id(&group_id)),
             source: Arc::new(replica.clone()),
             spawner: Arc::clone(&spawner),
             outcomes: Arc::clone(&outcomes),
-        };
+        }
+    };
+    store.back_up_before_raises(Box::new(parts.clone()));
+    if !is_scheduled {
+        return controllers;
+    }
+    let store = store.clone();
+    Arc::new(move || {
         let mut all = controllers();
-        all.push(Box::new(Backups::new(parts)));
+        all.push(Box::new(Backups::new(parts(&store.view().fleet))));
         all
     })
 }

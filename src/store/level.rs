@@ -6,6 +6,12 @@ use navarch_proto::fleet::{Rejection, RejectionCode, proposal::Kind};
 
 use super::{FleetStore, ProposeError};
 
+/// The lowest feature level at which this build runs a fleet. It only replays the logs of lower ones,
+/// which a new leader raises. A release runs its own level and the one before it, which a rolling
+/// upgrade and its rollback need.
+pub const OPERATING_LEVEL: u32 = 4;
+const _: () = assert!(HIGHEST_LEVEL - OPERATING_LEVEL <= 1);
+
 /// How long every replica must run a build that supports the next feature level before the level is
 /// raised automatically. This leaves time to roll back a bad build.
 const TRIAL: Duration = Duration::from_hours(24);
@@ -41,6 +47,11 @@ impl NextLevel {
             )),
         });
         held_back.collect()
+    }
+
+    /// Returns whether more than half of the replicas respond and support the next feature level.
+    pub(crate) fn has_majority(&self) -> bool {
+        self.builds.is_empty() || 2 * self.obstacles().len() < self.builds.len()
     }
 
     /// Returns when the feature level is raised automatically unless something blocks it, in
@@ -90,6 +101,15 @@ impl FleetStore {
     /// Checks that every replica can apply `kind`. An unsupported proposal would stop a replica or
     /// make its state diverge.
     pub async fn check_level(&self, kind: &Kind) -> Result<(), ProposeError> {
+        let level = self.view().fleet.level();
+        let is_opening = matches!(kind, Kind::OpenSession(_) | Kind::SetLevel(_));
+        if level < OPERATING_LEVEL && !is_opening && self.leadership_state().session().is_none() {
+            let reason = format!(
+                "the group is at feature level {level}, and accepts writes once a leader has raised \
+                 it to {OPERATING_LEVEL}"
+            );
+            return Err(ProposeError::NotProposed { reason });
+        }
         self.require_level(required_level(kind)).await
     }
 
@@ -99,8 +119,12 @@ impl FleetStore {
         if needed <= self.view().fleet.level() {
             return Ok(());
         }
-        let message = self.next_level().await.refusal(needed);
-        let rejection = Rejection { code: RejectionCode::Precondition.into(), message };
-        Err(ProposeError::Rejected { index: 0, rejection })
+        Err(precondition(self.next_level().await.refusal(needed)))
     }
+}
+
+/// Returns the error for a proposal that the group's feature level keeps out of the log.
+pub(crate) fn precondition(message: String) -> ProposeError {
+    let rejection = Rejection { code: RejectionCode::Precondition.into(), message };
+    ProposeError::Rejected { index: 0, rejection }
 }

@@ -2,10 +2,9 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use navarch_fleet::{FleetState, HIGHEST_LEVEL};
-use navarch_proto::fleet::{SetLevel, proposal::Kind};
 
 use crate::{
-    NextLevel,
+    Author, Caller, NextLevel,
     leader::{Controller, LeaderSession, Report},
 };
 
@@ -37,25 +36,27 @@ impl Controller for LevelController {
         }
     }
 
+    fn has_own_timeouts(&self) -> bool {
+        true
+    }
+
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
         let mut report = Report::default();
-        // A new group is raised through all feature levels in one run of the controller, because
-        // the group's first configuration may need the highest level.
-        for _ in leader.view().fleet.level()..HIGHEST_LEVEL {
-            let next = leader.store().next_level().await;
-            // The replicated clock is used because this replica's wall clock may be wrong, and
-            // raising the feature level is irreversible.
-            let level = match plan(&next, leader.store().log_time_ms()) {
-                Ok(level) => level,
-                Err(waits_for) => {
-                    report.summary = waits_for;
-                    break;
+        let store = leader.store();
+        if store.view().fleet.level() >= HIGHEST_LEVEL {
+            return report;
+        }
+        // The replicated clock is used because this replica's wall clock may be wrong, and raising
+        // the feature level is irreversible.
+        match plan(&store.next_level().await, store.log_time_ms()) {
+            Ok(level) => {
+                let author = Author::controller(NAME, leader.session());
+                match store.raise_level(level, Caller::default(), &author).await {
+                    Ok(()) => report.steps += 1,
+                    Err(error) => report.fail(error.to_string()),
                 }
-            };
-            let raise = Kind::SetLevel(SetLevel { level });
-            if leader.apply_steps([raise], &mut report).await.is_break() {
-                break;
             }
+            Err(waits_for) => report.summary = waits_for,
         }
         report
     }
@@ -111,6 +112,21 @@ mod tests {
         let builds = (1..).zip(builds).map(build).collect();
         let hold = LevelHold { held, ..LevelHold::default() };
         NextLevel { level: 0, next: Some(1), builds, hold }
+    }
+
+    #[test]
+    fn majority_counts_only_replicas_that_respond_and_support_the_level() {
+        let (new, old, dead) = (Ok((1, 0)), Ok((0, 0)), Err("refused"));
+        for (builds, expected) in [
+            (&[new, new, dead][..], true),
+            (&[new, new, old], true),
+            (&[new, old, dead], false),
+            (&[new, old, old], false),
+            (&[new, old], false),
+            (&[new], true),
+        ] {
+            assert_eq!(next(builds, true).has_majority(), expected, "{builds:?}");
+        }
     }
 
     #[test]

@@ -12,6 +12,7 @@
 //! | `level_controller` | raises the feature level once every replica supports it |
 //! | `local` | [`LocalGroup`]: in-process consensus without Raft |
 //! | `machine` | implements `cluster`'s state machine trait and publishes a view after each batch |
+//! | `raise` | saves a backup and raises the feature level |
 //! | `replicas` | the members of the replica group |
 //! | `snapshot_file` | reads and converts snapshot files for restores |
 //! | `throttled_views` | [`ThrottledViews`]: a rate-limited stream of views |
@@ -38,6 +39,7 @@ mod level_controller;
 pub mod liveness;
 mod local;
 mod machine;
+mod raise;
 #[doc(hidden)]
 pub mod refused_agents;
 #[doc(hidden)]
@@ -54,10 +56,13 @@ pub mod testing;
 mod throttled_views;
 mod witnesses;
 
-use std::{sync::Arc, time::Duration};
+use std::{
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 use bytes::Bytes;
-use navarch_fleet::{Feature, FleetState, LogTime, Now};
+use navarch_fleet::{FleetState, LogTime, Now};
 use navarch_host::{Clock, Instant};
 use navarch_proto::fleet::{Accepted, Envelope, Outcome, Proposal, outcome, proposal};
 use prost::Message as _;
@@ -68,7 +73,7 @@ pub use self::{
     consensus::Consensus,
     error::{ProposeError, ReadError},
     leadership_state::LeadershipState,
-    level::NextLevel,
+    level::{NextLevel, OPERATING_LEVEL},
     local::{LocalFault, LocalGroup},
     machine::{FleetMachine, View},
     session_clock::SessionClock,
@@ -76,7 +81,7 @@ pub use self::{
     throttled_views::ThrottledViews,
 };
 #[doc(hidden)]
-pub use self::{author::Caller, level_controller::LevelController};
+pub use self::{author::Caller, level_controller::LevelController, raise::BackupTarget};
 
 /// Upper bound on how long a proposal stays valid. A proposal expires at its caller's deadline or
 /// after this long, so that a delayed retry cannot be applied after its idempotency record is gone.
@@ -101,6 +106,7 @@ pub struct FleetStore {
     views: watch::Receiver<View>,
     leadership_state: Arc<watch::Sender<LeadershipState>>,
     session_clock: Arc<SessionClock>,
+    backup_target: Arc<OnceLock<BackupTarget>>,
     clock: Clock,
 }
 
@@ -114,6 +120,7 @@ impl FleetStore {
             views,
             leadership_state: Arc::new(leadership_state),
             session_clock,
+            backup_target: Arc::default(),
             clock,
         }
     }
@@ -161,10 +168,6 @@ impl FleetStore {
             let reason = "the caller's deadline has passed".to_owned();
             return Err(ProposeError::NotProposed { reason });
         }
-        // Caller details are omitted at feature level 0, because older releases would drop the
-        // unknown fields.
-        let has_audit_log = self.view().fleet.supports(Feature::AuditLog);
-        let caller = if has_audit_log { caller } else { Caller::default() };
         let envelope = Envelope {
             format: navarch_fleet::ENVELOPE_FORMAT,
             log_time_ms: now_ms,

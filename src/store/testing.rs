@@ -41,7 +41,7 @@ impl TestGroup {
         Self::on(FakeClock::new(START_MS))
     }
 
-    /// Creates a group that stays at an earlier feature level, for a test of that level's rules.
+    /// Creates a group that stays at an earlier feature level, for a test of what that level left behind.
     pub fn at_level(level: u32) -> Self {
         Self { level, ..Self::new() }
     }

@@ -1,7 +1,7 @@
 use navarch_cluster::LevelHold;
 use navarch_proto::{
     api::{ChangeLevelRequest, ChangeLevelResponse, LevelChange},
-    fleet::{AdministrativeAction, SetLevel, proposal::Kind},
+    fleet::AdministrativeAction,
 };
 use tonic::Status;
 
@@ -56,8 +56,7 @@ async fn raise(call: &Call, request: &ChangeLevelRequest) -> Result<(), Status> 
         )));
     }
     let author = call.operator_once("ChangeLevel", request);
-    call.propose(Kind::SetLevel(SetLevel { level }), &author).await?;
-    Ok(())
+    call.raise_level(level, &author).await
 }
 
 async fn hold(call: &Call, held: bool, reason: String) -> Result<Vec<String>, Status> {

@@ -4,14 +4,14 @@ use bytes::Bytes;
 use futures::FutureExt as _;
 use navarch_cluster::ReplicaId;
 use navarch_controllers::{ControllerParts, Notifiers, Providers};
-use navarch_fleet::NodeNumber;
+use navarch_fleet::{HIGHEST_LEVEL, NodeNumber};
 use navarch_host::{Clock, FakeClock};
 use navarch_notify::{NotificationTargets, Observers};
 use navarch_proto::{
     api::{GpuMetrics, NodeMetrics, RegisterNodeRequest},
     fleet::{
         ApplyFleetSpec, OpenSession, RecordPoolMetrics, RecordPurchase, RegisterNode,
-        RequestInstance, ScalePool, proposal::Kind,
+        RequestInstance, ScalePool, SetLevel, proposal::Kind,
     },
 };
 use navarch_provider::{Machine, MachineState, Provider, labels};
@@ -172,6 +172,9 @@ pub(crate) fn local_store(clock: &Clock) -> Result<(FleetStore, u64), String> {
     let store = FleetStore::new(group.replica(ReplicaId(1)), views, clock.clone());
     group.elect(Some(ReplicaId(1)));
     let session = open_session(&store)?;
+    for level in 1..=HIGHEST_LEVEL {
+        propose(&store, Kind::SetLevel(SetLevel { level }), &Author::caller("replica"))?;
+    }
     Ok((store, session))
 }
 

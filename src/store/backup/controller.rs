@@ -2,7 +2,7 @@ use std::{io, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use navarch_config::BackupConfig;
-use navarch_fleet::{FleetState, required_level};
+use navarch_fleet::FleetState;
 use navarch_host::{Clock, Spawner};
 use navarch_proto::fleet::{RecordBackup, proposal::Kind};
 use tokio_util::sync::CancellationToken;
@@ -10,6 +10,7 @@ use tokio_util::sync::CancellationToken;
 use super::{
     BackupDirectory, BackupError, BackupName, Outcomes, Owner, SnapshotSource,
     command::run_command,
+    directory::SavedFile,
     schedule::{pause_after, slot_ms},
 };
 use crate::leader::{Controller, LeaderSession, Report};
@@ -17,8 +18,6 @@ use crate::leader::{Controller, LeaderSession, Report};
 const NAME: &str = "backup";
 /// Timeout for saving and verifying a backup file.
 const SAVE_LIMIT: Duration = Duration::from_secs(600);
-/// Timeout for listing the backup directory.
-const SCAN_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum interval between runs of the backup controller. The replicated clock can run slightly
 /// faster than the timer's clock, so a long sleep could overshoot the next scheduled backup.
 const LONGEST_PERIOD: Duration = Duration::from_secs(60);
@@ -38,14 +37,44 @@ pub struct BackupParts {
     pub outcomes: Arc<Outcomes>,
 }
 
+impl BackupParts {
+    /// Saves a backup. With `level`, it is the last one of that feature level, and is never pruned.
+    pub(crate) async fn save(
+        &self,
+        clock: &Clock,
+        taken_ms: u64,
+        level: Option<u32>,
+    ) -> Result<SavedFile, BackupError> {
+        let Self { config, owner, source, spawner, outcomes } = self;
+        let name = BackupName::new(taken_ms, owner.clone());
+        let ended = CancellationToken::new();
+        // If this future is dropped, the guard cancels the thread that writes the backup file.
+        let _guard = ended.clone().drop_guard();
+        let directory = BackupDirectory::new(config);
+        let saving = async {
+            let turn = Arc::clone(&outcomes.turns).acquire_owned().await;
+            let turn = turn.map_err(|_| BackupError::Ended)?;
+            let chunks = source.export(clock.now() + SAVE_LIMIT).await?;
+            let saved = spawner.on_thread("backup", move || {
+                let _turn = turn;
+                match level {
+                    Some(level) => directory.save_level(&name, level, chunks, &ended),
+                    None => directory.save(&name, chunks, &ended),
+                }
+            });
+            saved.map_err(BackupError::Thread)?.await.unwrap_or_else(|_| {
+                Err(BackupError::Thread(io::Error::other("the thread panicked")))
+            })
+        };
+        let late = || BackupError::Late { directory: config.directory.clone(), limit: SAVE_LIMIT };
+        clock.timeout(SAVE_LIMIT, saving).await.unwrap_or_else(|_| Err(late()))
+    }
+}
+
 /// The controller that saves one snapshot of the fleet state in each period ("slot") of the backup
 /// schedule.
 pub struct Backups {
     parts: BackupParts,
-    directory: BackupDirectory,
-    /// The time of the newest backup in the directory. The outer `None` means that the directory
-    /// has not been scanned yet.
-    found_ms: Option<Option<u64>>,
     /// A saved backup for which the backup command has not succeeded yet.
     waiting: Option<RecordBackup>,
 }
@@ -102,21 +131,16 @@ impl Backups {
     /// Creates the controller for a new leader session.
     pub fn new(parts: BackupParts) -> Self {
         parts.outcomes.open_session();
-        let directory = BackupDirectory::new(&parts.config);
-        Self { parts, directory, found_ms: None, waiting: None }
+        Self { parts, waiting: None }
     }
 
     fn situation(&self, fleet: &FleetState, now_ms: u64) -> Situation {
         let outcomes = &self.parts.outcomes;
         let known = outcomes.newest(fleet).map(|backup| backup.taken_ms);
-        // A file on disk does not prove that a backup finished, because the leader may have crashed
-        // just after writing it. Files are trusted only at feature levels that cannot record
-        // backups in the Raft log.
-        let found = self.found_ms.flatten().filter(|_| !can_record_backups(fleet));
         Situation {
             now_ms,
             every: self.parts.config.every,
-            done_ms: known.max(found),
+            done_ms: known,
             waiting_ms: self.waiting.as_ref().map(|backup| backup.taken_ms),
             not_before_ms: match outcomes.failing() {
                 Some(failing) => failing.next_ms,
@@ -138,29 +162,9 @@ impl Backups {
     /// backup is already recorded. The record keeps the next leader from repeating the backup. A
     /// failed proposal is retried on the controller's next run.
     fn note(&self, fleet: &FleetState) -> Option<Kind> {
-        let last = self.parts.outcomes.last().filter(|_| can_record_backups(fleet))?;
+        let last = self.parts.outcomes.last()?;
         let is_newer = fleet.last_backup().is_none_or(|noted| noted.taken_ms < last.taken_ms);
         is_newer.then(|| Kind::RecordBackup((*last).clone()))
-    }
-
-    /// Finds the newest backup in the directory, once per leader session. Skipped if a backup
-    /// command is configured, because a file does not show that the command ran.
-    async fn scan_directory(&mut self, clock: &Clock, now_ms: u64) {
-        if self.found_ms.is_some() {
-            return;
-        }
-        self.found_ms = Some(None);
-        if !self.parts.config.command.is_empty() {
-            return;
-        }
-        let (directory, owner) = (self.directory.clone(), self.parts.owner.clone());
-        let scan_directory = move || directory.newest_ms(&owner, now_ms);
-        // A read error is ignored here, because the following backup attempt reports it.
-        if let Ok(scanned) = self.parts.spawner.on_thread("backup-scan", scan_directory)
-            && let Ok(Ok(newest)) = clock.timeout(SCAN_TIMEOUT, scanned).await
-        {
-            self.found_ms = Some(newest);
-        }
     }
 
     /// Runs `step` and records the outcome for status and metrics.
@@ -209,26 +213,8 @@ impl Backups {
         taken_ms: u64,
         report: &mut Report,
     ) -> Result<RecordBackup, BackupError> {
-        let BackupParts { config, owner, source, spawner, outcomes } = &self.parts;
-        let name = BackupName::new(taken_ms, owner.clone());
-        let ended = CancellationToken::new();
-        // If this future is dropped, the guard cancels the thread that writes the backup file.
-        let _guard = ended.clone().drop_guard();
-        let directory = self.directory.clone();
-        let saving = async {
-            let turn = Arc::clone(&outcomes.turns).acquire_owned().await;
-            let turn = turn.map_err(|_| BackupError::Ended)?;
-            let chunks = source.export(clock.now() + SAVE_LIMIT).await?;
-            let saved = spawner.on_thread("backup", move || {
-                let _turn = turn;
-                directory.save(&name, chunks, &ended)
-            });
-            saved.map_err(BackupError::Thread)?.await.unwrap_or_else(|_| {
-                Err(BackupError::Thread(io::Error::other("the thread panicked")))
-            })
-        };
-        let late = || BackupError::Late { directory: config.directory.clone(), limit: SAVE_LIMIT };
-        let saved = clock.timeout(SAVE_LIMIT, saving).await.unwrap_or_else(|_| Err(late()))?;
+        let BackupParts { config, owner, .. } = &self.parts;
+        let saved = self.parts.save(clock, taken_ms, None).await?;
         if let Some(error) = saved.unpruned {
             report.fail(format!("cannot remove an older backup: {error}"));
         }
@@ -263,7 +249,6 @@ impl Controller for Backups {
 
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
         let mut report = Report::default();
-        self.scan_directory(leader.store().clock(), leader.now_ms()).await;
         let step = self.situation(&leader.view().fleet, leader.now_ms()).plan();
         match (step, leader.check_lease()) {
             (None, _) => {}
@@ -273,11 +258,6 @@ impl Controller for Backups {
         let _ = leader.apply_steps(self.note(&leader.view().fleet), &mut report).await;
         report
     }
-}
-
-/// Returns whether the group's feature level supports recording backups in the log.
-fn can_record_backups(fleet: &FleetState) -> bool {
-    fleet.level() >= required_level(&Kind::RecordBackup(RecordBackup::default()))
 }
 
 #[cfg(test)]

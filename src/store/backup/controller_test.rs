@@ -3,16 +3,17 @@ use std::{fs, io, path::Path, sync::Mutex};
 use futures::{StreamExt as _, stream};
 use navarch_cluster::ExportError;
 use navarch_host::{Instant, SystemSpawner};
-use navarch_proto::fleet::{ApplyFleetSpec, SetLevel};
+use navarch_proto::fleet::ApplyFleetSpec;
 use tempfile::TempDir;
 
 use super::*;
 use crate::{
-    Author, FleetStore,
+    Author, Caller, FleetStore, OPERATING_LEVEL,
     backup::{
         Chunks,
         testing::{chunks_of, files, snapshot_of},
     },
+    read_saved,
     testing::{TestGroup, propose},
 };
 
@@ -177,13 +178,9 @@ async fn each_backup_interval_produces_one_readable_backup() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn backups_are_recorded_in_raft_log_from_feature_level_1() {
-    let fixture = Fixture::of(TestGroup::at_level(0), "");
-    let mut backups = fixture.session();
-    assert_eq!(fixture.pass(&mut backups).await.steps, 1);
-    assert_eq!(fixture.fleet().last_backup(), None);
-    fixture.accept(Kind::SetLevel(SetLevel { level: 1 }));
-    assert_eq!(fixture.pass(&mut backups).await.steps, 1);
+async fn next_leader_does_not_repeat_a_backup_that_the_log_records() {
+    let fixture = Fixture::new("");
+    assert_eq!(fixture.pass(&mut fixture.session()).await.steps, 2);
     assert_eq!(fixture.fleet().last_backup().cloned(), fixture.parts.outcomes.last());
     // The next leader has a separate, empty backup directory.
     let mut next = Fixture { root: tempfile::tempdir().unwrap(), ..fixture };
@@ -277,4 +274,28 @@ async fn leader_without_confirmed_lease_takes_no_backup() {
     let report = fixture.pass(&mut fixture.session()).await;
     assert!(report.last_error.contains("so the action was skipped"), "{report:?}");
     assert_eq!((fixture.files(), fixture.parts.outcomes.counts()), (Vec::new(), (0, 0)));
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn level_rises_only_after_a_backup_that_is_never_pruned() {
+    let mut fixture = Fixture::of(TestGroup::at_level(1), "");
+    fixture.parts.config.keep = 1;
+    let (store, parts) = (fixture.leader.store().clone(), fixture.parts.clone());
+    store.back_up_before_raises(Box::new(move |_| parts.clone()));
+    let author = Author::caller("operator");
+    *fixture.source.fault.lock().unwrap() = Some(Fault::Break);
+    let refused = store.raise_level(OPERATING_LEVEL, Caller::default(), &author).await.unwrap_err();
+    assert!(refused.to_string().contains("until a backup is saved"), "{refused}");
+    assert_eq!((fixture.fleet().level(), fixture.files()), (1, vec![]));
+
+    store.raise_level(OPERATING_LEVEL, Caller::default(), &author).await.unwrap();
+    assert_eq!(fixture.fleet().level(), OPERATING_LEVEL);
+    let mut backups = fixture.session();
+    for _ in 0..2 {
+        assert_eq!(fixture.pass(&mut backups).await.steps, 2);
+        fixture.group.advance(3_600).await;
+    }
+    let [kept, _scheduled] = &fixture.files()[..] else { panic!("{:?}", fixture.files()) };
+    assert!(kept.starts_with("level-1-navarch-"), "{kept}");
+    assert_eq!(read_saved(&fixture.directory().join(kept)).unwrap().1.level(), 1);
 }

@@ -9,7 +9,7 @@ use futures::StreamExt as _;
 use navarch_config::BackupConfig;
 use tokio_util::sync::CancellationToken;
 
-use super::{BackupError, BackupName, Chunks, FileError, Owner, PartialFile};
+use super::{BackupError, BackupName, Chunks, FileError, PartialFile};
 use crate::read_saved;
 
 /// Backups contain the fleet's whole configuration, so only the replica's user may read them.
@@ -54,6 +54,28 @@ impl BackupDirectory {
         chunks: Chunks,
         ended: &CancellationToken,
     ) -> Result<SavedFile, BackupError> {
+        let saved = self.write(name, &name.to_string(), chunks, ended)?;
+        Ok(SavedFile { unpruned: self.prune(name).err(), ..saved })
+    }
+
+    /// Saves the last backup of feature level `level`, under a name that pruning does not match.
+    pub(super) fn save_level(
+        &self,
+        name: &BackupName,
+        level: u32,
+        chunks: Chunks,
+        ended: &CancellationToken,
+    ) -> Result<SavedFile, BackupError> {
+        self.write(name, &format!("level-{level}-{name}"), chunks, ended)
+    }
+
+    fn write(
+        &self,
+        name: &BackupName,
+        file_name: &str,
+        chunks: Chunks,
+        ended: &CancellationToken,
+    ) -> Result<SavedFile, BackupError> {
         self.open()?;
         let left = abandoned_files(self.names(BackupName::parse_temporary)?, name);
         self.remove(left.iter().map(BackupName::temporary))?;
@@ -64,19 +86,10 @@ impl BackupDirectory {
         if ended.is_cancelled() {
             return Err(BackupError::Ended);
         }
-        let path = self.path.join(name.to_string());
+        let path = self.path.join(file_name);
         file.link(&path)?;
         let info = saved.info();
-        let unpruned = self.prune(name).err();
-        Ok(SavedFile { path, bytes: info.bytes, index: info.last_index, unpruned })
-    }
-
-    /// Returns the time of the newest backup of `owner`'s cluster, ignoring files dated in the
-    /// future.
-    pub fn newest_ms(&self, owner: &Owner, now_ms: u64) -> Option<u64> {
-        let names = self.names(BackupName::parse).ok()?;
-        let ours = names.iter().filter(|name| name.owner.is_of_cluster(owner));
-        ours.map(BackupName::taken_ms).filter(|&taken_ms| taken_ms <= now_ms).max()
+        Ok(SavedFile { path, bytes: info.bytes, index: info.last_index, unpruned: None })
     }
 
     /// Returns the path of each cluster's newest backup, newest first.

@@ -150,17 +150,3 @@ fn backup_directory_errors_name_the_path_and_suggest_a_fix() {
          (server.backup.keep)"
     );
 }
-
-/// At feature levels that cannot record backups in the log, a new leader relies on the directory to
-/// avoid an extra backup.
-#[test]
-fn search_for_newest_backup_ignores_other_clusters_and_files_dated_in_the_future() {
-    let fixture = Fixture::new(9);
-    let owner = Owner::new("r1", "ours");
-    assert_eq!(fixture.directory.newest_ms(&owner, START_MS), None);
-    for (hour, cluster) in [(1, "ours"), (2, "ours"), (3, "other"), (50, "ours")] {
-        fixture.put(&name(hour, "r2", cluster).to_string());
-    }
-    let now_ms = START_MS + 10 * 3_600_000;
-    assert_eq!(fixture.directory.newest_ms(&owner, now_ms), Some(START_MS + 2 * 3_600_000));
-}

@@ -7,7 +7,9 @@ use navarch_util::doubled;
 use tokio_util::sync::CancellationToken;
 
 use super::{Controller, LeaderSession, Reports, runner::ControllerRunner};
-use crate::{Author, FleetStore, LeadershipState, ProposeError, View, liveness::Liveness};
+use crate::{
+    Author, FleetStore, LeadershipState, OPERATING_LEVEL, ProposeError, View, liveness::Liveness,
+};
 
 /// Timeout for the first attempt to open a leader session. Each further attempt gets twice as long,
 /// because an attempt may need two syncs of slow disks.
@@ -19,6 +21,8 @@ const OPEN_ATTEMPTS: u32 = 3;
 const MAX_CLOCK_AGE: Duration = Duration::from_millis(100);
 /// Delay between attempts to open a leader session.
 const OPEN_PAUSE: Duration = Duration::from_millis(200);
+/// Further delay after a failed raise of the feature level, whose cause usually needs an operator.
+const RAISE_PAUSE: Duration = Duration::from_millis(800);
 /// Minimum interval between checks for a newer leader session. Fencing rejects the old session's
 /// proposals in the meantime.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
@@ -173,7 +177,7 @@ impl Leader {
     }
 
     /// Opens a leader session that starts at `prefetched_ms`, the wall-clock time of a majority of
-    /// replicas. Reads that time first if none is given.
+    /// replicas. Reads that time first if none is given. An older group is raised before it is served.
     async fn try_open(
         &self,
         prefetched_ms: Option<u64>,
@@ -197,8 +201,17 @@ impl Leader {
         let author = Author::caller(format!("replica:{}", self.parts.name));
         let committed = store.propose(Kind::OpenSession(open), &author, deadline).await?;
         let session = committed.accepted.session;
-        let opened_ms = committed.accepted.log_time_ms;
+        let mut opened_ms = committed.accepted.log_time_ms;
         store.session_clock().open_beside(opened_ms, wall_clock_ms);
+        if store.view().fleet.level() < OPERATING_LEVEL {
+            if let Err(error) = Box::pin(store.raise_to_operating_level(session)).await {
+                store.clock().sleep(RAISE_PAUSE).await;
+                let reason = format!("cannot raise the feature level: {error}");
+                return Err(ProposeError::NotProposed { reason });
+            }
+            // No heartbeat was accepted during the backup.
+            opened_ms = store.session_clock().now_ms();
+        }
         self.parts.liveness.open_session(opened_ms);
         store.set_leadership_state(LeadershipState::Leading { session });
         Ok(LeaderSession::new(session, store.clone(), self.parts.half_lease))

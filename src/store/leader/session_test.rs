@@ -9,7 +9,7 @@ use super::*;
 use crate::{
     LocalFault,
     leader::Report,
-    testing::{START_MS, TestGroup},
+    testing::{START_MS, TestGroup, propose, raise_level_to},
 };
 
 /// The replica ID and leader session ID of each controller run.
@@ -237,4 +237,32 @@ async fn replicated_clock_is_continuous_across_failover() {
     let clock: &Clock = &fixture.group.clock;
     assert_eq!(fixture.replicas[1].store.log_time_ms(), clock.wall_ms());
     assert_eq!(fixture.replicas[1].liveness.session_opened_ms(), START_MS + 103_000);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn new_group_is_at_the_operating_level_when_its_first_leader_serves() {
+    let fixture = Fixture::start();
+    let store = &fixture.replicas[0].store;
+    store.back_up_before_raises(Box::new(|_| panic!("a new group needs no backup")));
+    fixture.group.group.elect(Some(ReplicaId(1)));
+    fixture.group.time.advance(Duration::ZERO).await;
+    assert_eq!(store.leadership_state(), LeadershipState::Leading { session: 1 });
+    assert_eq!(store.view().fleet.level(), OPERATING_LEVEL);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn leader_runs_no_controller_and_accepts_no_write_between_two_raises() {
+    let fixture = Fixture::start();
+    let store = &fixture.replicas[0].store;
+    fixture.group.group.elect_unconfirmed(ReplicaId(1));
+    raise_level_to(store, 2);
+    fixture.group.advance(1).await;
+    let expire = Kind::ExpireCommands(Default::default());
+    let refused = propose(store, expire.clone(), &Author::caller("operator")).unwrap_err();
+    assert!(refused.to_string().contains("once a leader has raised it"), "{refused}");
+    assert_eq!(fixture.take_passes(), []);
+    fixture.group.group.confirm();
+    fixture.group.advance(1).await;
+    assert_eq!(store.view().fleet.level(), OPERATING_LEVEL);
+    propose(store, expire, &Author::caller("operator")).unwrap();
 }
