@@ -68,11 +68,10 @@ pub struct Run {
     pub journal_left_out: usize,
 }
 
-/// A [`Run`] with additional metrics. Adding fields to [`Run`] would break code written against
-/// 0.1.0 that constructs it.
+/// A [`Run`] with the metrics that only fast mode has.
 #[derive(Clone, Debug, Serialize)]
 pub struct FullRun {
-    /// The basic results of the run, which are the only ones that release 0.1.0 reports.
+    /// The results that live mode has too.
     #[serde(flatten)]
     pub run: Run,
     /// Total cost in dollars according to the replica group's accounting, as shown by `navarch

@@ -44,7 +44,7 @@ pub(super) struct EventLog {
     pub(super) events: Vec<FleetEvent>,
     /// Number of launch requests that replace another instance.
     pub(super) replacements: u32,
-    /// Number of alerts that are not warnings. Below feature level 4, no event has a severity.
+    /// Number of alerts that are not warnings.
     pub(super) pages: u32,
     hasher: blake3::Hasher,
 }

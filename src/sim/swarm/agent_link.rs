@@ -69,7 +69,7 @@ impl AgentLink<'_> {
         if !is_due && !machine.has_unreported(now) {
             return;
         }
-        let report = machine.report(now, fleet.has_operations());
+        let report = machine.report(now);
         // Drop the fleet state before the call, so that the state machine need not copy it.
         drop(fleet);
         let _ = self.plane.finish(self.plane.api().report_health(report));
@@ -101,14 +101,13 @@ impl AgentLink<'_> {
         let could_not_run = matches!(outcome, Outcome::CouldNotRun(_));
         machine.attempts_not_run = if could_not_run { machine.attempts_not_run + 1 } else { 0 };
         machine.task = None;
-        machine.has_news |= !machine.has_old_agent;
+        machine.has_news = true;
         let _ = self.plane.finish(self.plane.api().ack_command(AckCommandRequest {
             node_id,
             command_id,
             result: result.into(),
             error: error.to_owned(),
-            could_not_run: (could_not_run || matches!(outcome, Outcome::Stopped))
-                && !machine.has_old_agent,
+            could_not_run: could_not_run || matches!(outcome, Outcome::Stopped),
             ..AckCommandRequest::default()
         }));
     }

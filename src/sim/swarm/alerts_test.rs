@@ -6,7 +6,7 @@ fn scenario(kind: &str, lasts: u32) -> Scenario {
     let text = format!(
         "seed: 1\nlevel: 4\nduration: 5400\nsetup: {{workloads: scheduler, observe: false, \
          two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, \
-         old_agents_percent: 0, job_gap: 60, pools: [{{min_nodes: 12, nodes: 12, max_nodes: 12, \
+         job_gap: 60, pools: [{{min_nodes: 12, nodes: 12, max_nodes: 12, \
          spares: 0, auto_replace: true, repairs: [], reserved: false, autoscaling: null, \
          at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false}}], rack_size: 4}}\n\
          events: [{{at: 1800, target: 0, fault: {{kind: {kind}, lasts: {lasts}}}}}]\n"

@@ -123,14 +123,11 @@ impl ControlPlane {
 
     pub(crate) fn apply(&self, setup: &Setup) -> Result<(), SwarmError> {
         let mut spec = setup.spec()?;
-        // Launched pools with any key for jobs must join the scheduler. The key needs level 2.
-        if self.fleet().level() >= 2 {
-            let timeout_ms =
-                spec.settings.as_ref().map_or(0, |one| 2 * one.registration_timeout_ms);
-            let launched = spec.pools.iter_mut().filter(|pool| pool.external.is_none());
-            for workload in launched.filter_map(|pool| pool.workload.as_mut()) {
-                workload.join_timeout_ms = timeout_ms;
-            }
+        // Launched pools with any key for jobs must join the scheduler.
+        let timeout_ms = spec.settings.as_ref().map_or(0, |one| 2 * one.registration_timeout_ms);
+        let launched = spec.pools.iter_mut().filter(|pool| pool.external.is_none());
+        for workload in launched.filter_map(|pool| pool.workload.as_mut()) {
+            workload.join_timeout_ms = timeout_ms;
         }
         let apply = ApplyFleetSpec { spec: Some(spec), ..ApplyFleetSpec::default() };
         self.require("apply the configuration", Kind::ApplyFleetSpec(apply)).map(drop)
@@ -168,11 +165,11 @@ impl ControlPlane {
         }
     }
 
-    /// Proposes a machine's termination as a controller, bypassing the safety rules. From feature
-    /// level 2 on, the state machine must reject the proposal.
+    /// Proposes a machine's termination as a controller, bypassing the safety rules. The state
+    /// machine must reject the proposal.
     pub(crate) fn terminate_undrained(&self, machine: &str) {
         let fleet = self.fleet();
-        let instance = fleet.find_instance(machine).filter(|_| fleet.has_operations());
+        let instance = fleet.find_instance(machine);
         let Some((instance, first)) = instance.zip(self.controllers.first()) else { return };
         let instance_id = instance.id.to_string();
         let kind = Kind::TerminateInstance(TerminateInstance { instance_id, ..Default::default() });

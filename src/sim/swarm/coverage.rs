@@ -55,7 +55,7 @@ const TABLE: &[(Decision, &[Cause])] = &[
 /// Returns whether a machine is in a situation now.
 type Situation = fn(&Machine, &World) -> bool;
 
-/// The situations that feature level 3 adds.
+/// The situations of external pools, pauses and multi-node jobs that a run can reach.
 const SITUATIONS: [(&str, Situation); 12] = [
     ("gang started", |one, world| world.pools[one.pool].gangs.iter().any(|gang| gang.has_started)),
     ("unused machine of a gang released", |one, world| {
@@ -106,7 +106,6 @@ enum Decision {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Coverage {
     decisions: BTreeMap<(Decision, Cause), u64>,
-    /// Empty below feature level 3.
     situations: BTreeMap<&'static str, u64>,
 }
 
@@ -139,7 +138,7 @@ impl Coverage {
 
     /// Records what the safety checks decide about the node operations that are now in progress.
     pub(crate) fn observe(&mut self, world: &World, fleet: &FleetState) {
-        for (name, applies) in SITUATIONS.into_iter().filter(|_| fleet.level() >= 3) {
+        for (name, applies) in SITUATIONS {
             let is_reached = world.machines.iter().any(|one| applies(one, world));
             *self.situations.entry(name).or_default() |= u64::from(is_reached);
         }

@@ -1,3 +1,5 @@
+use navarch_store::OPERATING_LEVEL;
+
 /// The reason that a scenario cannot run.
 #[derive(Debug, thiserror::Error)]
 pub enum SwarmError {
@@ -7,6 +9,12 @@ pub enum SwarmError {
     /// The scenario's `setup` results in an invalid configuration.
     #[error("the scenario's setup is invalid: {0}")]
     Setup(#[from] navarch_config::ConfigError),
+    /// This build does not run a fleet at the scenario's feature level.
+    #[error(
+        "feature level {0} cannot be simulated: a leader raises an older group to level \
+         {OPERATING_LEVEL} before it runs anything; use that level"
+    )]
+    OldLevel(u32),
     /// The control plane rejected a step without which the simulation cannot continue.
     #[error("cannot {step}: {reason}")]
     Rejected {

@@ -18,9 +18,9 @@ fn scenario(mode: &str, owner: &str, events: &[&str]) -> Scenario {
     let events: Vec<_> =
         events.iter().map(|one| format!("{{at: 600, target: 0, {one}}}")).collect();
     Scenario::from_yaml(&format!(
-        "seed: 0\nlevel: 3\nduration: 7200\nevents: [{}]\nsetup: {{workloads: scheduler, observe: \
+        "seed: 0\nlevel: 4\nduration: 7200\nevents: [{}]\nsetup: {{workloads: scheduler, observe: \
          false, two_providers: false, default_timeouts: false, cloud_restarts: true, \
-         agent_repairs: true, old_agents_percent: 0, job_gap: 0, scripted_jobs: true, pools: \
+         agent_repairs: true, job_gap: 0, scripted_jobs: true, pools: \
          [{{min_nodes: 0, nodes: 6, max_nodes: 6, spares: 0, auto_replace: true, repairs: \
          [reset-gpu, reboot], reserved: false, at_once_percent: 50, per_hour_percent: 100, \
          has_cost_budget: false, external: {{mode: {mode}, replace: {owner}, selects: true}}}}]}}",

@@ -96,8 +96,7 @@ const COMMANDS: &[fn(&Dice) -> Command] = &[
 ];
 
 impl Scenario {
-    /// Generates the scenario of `seed` for feature level `level`. Some seeds start one level
-    /// lower, and raise the level during the run.
+    /// Generates the scenario of `seed` for feature level `level`.
     pub fn generate(seed: u64, level: u32) -> Self {
         let dice = Dice(SharedRng::seeded(seed));
         let is_long = seed % LONG_RUN_EVERY == LONG_RUN_EVERY - 1;
@@ -105,62 +104,53 @@ impl Scenario {
             if is_long { (96 * HOUR, 80 * HOUR) } else { (4 * HOUR, 2 * HOUR) };
         let mut setup = setup(&dice, is_long);
         let mut events = events(&dice, duration - calm);
-        if level > 1 && dice.chance(40) {
+        if dice.chance(40) {
             let commands = (0..dice.between(1, 4)).map(|_| operation_command(&dice, &events));
             events.extend(commands.collect::<Vec<_>>());
         }
-        let is_upgrade = level > 1 && dice.chance(15);
-        if is_upgrade {
-            // The feature level is raised from 1 shortly after an event, while Navarch is still
-            // handling that event.
+        if dice.chance(15) {
+            // The leader changes while Navarch is still handling an event.
             let at = events[dice.0.below(events.len())].at + dice.between(0, 5 * MINUTE);
-            let raise = |_| Event { at, target: 0, action: Action::Command(Command::RaiseLevel) };
-            events.extend((1..level).map(raise));
+            events.push(Event { at, target: 0, action: Action::Fault(Fault::LeaderChange) });
         }
-        if level > 1 && dice.chance(10) {
+        if dice.chance(10) {
             let (at, target) = (dice.between(WARM_UP, duration - calm), dice.0.below(40));
             events.push(Event { at, target, action: Action::Fault(Fault::WrongTermination) });
         }
-        if level > 1 && dice.chance(10) {
+        if dice.chance(10) {
             events.extend(scale_down_with_interference(&dice, duration - calm));
         }
-        if level > 1 && dice.chance(40) {
+        if dice.chance(40) {
             events.extend(rollout(&dice, &events));
         }
-        if level > 1
-            && !is_upgrade
-            && setup.workloads == Workloads::Scheduler
-            && seed % QUEUE_EVERY == QUEUE_EVERY - 2
-        {
+        if setup.workloads == Workloads::Scheduler && seed % QUEUE_EVERY == QUEUE_EVERY - 2 {
             for pool in &mut setup.pools {
                 (pool.autoscaling, pool.min_nodes) =
                     (Some(Autoscaling::Demand), dice.between(0, 2).min(pool.nodes));
             }
             events.extend(queue_events(&dice, &setup, duration - calm));
         }
-        if level > 1 && !is_upgrade && seed % SITE_EVERY == 1 {
+        if seed % SITE_EVERY == 1 {
             setup.site = Some(site(&dice, &setup));
         }
-        if level > 1 && seed % RACKS_EVERY == 2 {
+        if seed % RACKS_EVERY == 2 {
             setup.rack_size = std::num::NonZeroUsize::new(dice.pick(&[4, 4, 5, 8]));
             events.extend(dice.chance(70).then(|| dark_rack(&dice, duration - calm)));
         }
-        if level > 1 && dice.chance(JOB_EVENTS_PERCENT) {
+        if dice.chance(JOB_EVENTS_PERCENT) {
             let more = (0..dice.between(1, 6)).map(|_| job_event(&dice, &events));
             events.extend(more.collect::<Vec<_>>());
         }
-        if level > 2 && !is_upgrade && seed % GANGS_EVERY == 3 {
+        if seed % GANGS_EVERY == 3 {
             add_gangs(&dice, &mut setup, &mut events);
             duration = duration.max(GANGS_DURATION);
-        } else if level > 2 && !is_upgrade {
-            add_level_three(&dice, &mut setup, &mut events);
+        } else {
+            add_owners_and_pauses(&dice, &mut setup, &mut events);
         }
-        if level > 3 {
-            add_setbacks(&dice, &mut setup, &mut events, is_upgrade);
-            add_holds(&dice, &mut events);
-        }
+        add_setbacks(&dice, &mut setup, &mut events);
+        add_holds(&dice, &mut events);
         events.sort_by_key(|event| event.at);
-        Self { seed, level: if is_upgrade { 1 } else { level }, duration, setup, events }
+        Self { seed, level, duration, setup, events }
     }
 }
 
@@ -219,7 +209,7 @@ fn add_gangs(dice: &Dice, setup: &mut Setup, events: &mut Vec<Event>) {
 }
 
 /// Sometimes makes pools external, and sometimes pauses the fleet close to one of `events`.
-fn add_level_three(dice: &Dice, setup: &mut Setup, events: &mut Vec<Event>) {
+fn add_owners_and_pauses(dice: &Dice, setup: &mut Setup, events: &mut Vec<Event>) {
     let mut add = |action| {
         let Event { at, target, .. } = events[dice.0.below(events.len())];
         let at = at.max(WARM_UP) - 10 + dice.pick(&[0, 20, MINUTE, 6 * MINUTE, 25 * MINUTE]);
@@ -255,9 +245,9 @@ fn add_level_three(dice: &Dice, setup: &mut Setup, events: &mut Vec<Event>) {
 
 /// Sometimes delays or refuses Navarch's actions close to one of `events`, with a job that starts
 /// meanwhile. Sometimes, jobs also share their nodes.
-fn add_setbacks(dice: &Dice, setup: &mut Setup, events: &mut Vec<Event>, is_upgrade: bool) {
-    (setup.waiting_agents, setup.strict_resets) = (dice.chance(25), dice.chance(50));
-    setup.ignores_gpu_processes = !is_upgrade && dice.chance(10);
+fn add_setbacks(dice: &Dice, setup: &mut Setup, events: &mut Vec<Event>) {
+    setup.strict_resets = dice.chance(50);
+    setup.ignores_gpu_processes = dice.chance(10);
     for _ in 0..dice.pick(&[0, 0, 1, 3]) {
         let Event { at, target, .. } = events[dice.0.below(events.len())];
         let (at, lasts) = (at.max(WARM_UP), dice.pick(&[2 * MINUTE, 10 * MINUTE, 30 * MINUTE]));
@@ -272,9 +262,9 @@ fn add_setbacks(dice: &Dice, setup: &mut Setup, events: &mut Vec<Event>, is_upgr
         let at = at + dice.between(10, lasts);
         events.extend(dice.chance(50).then_some(Event { at, target, action: Action::Fault(job) }));
     }
-    setup.shared_nodes = !is_upgrade && setup.workloads == Workloads::Scheduler && dice.chance(50);
+    setup.shared_nodes = setup.workloads == Workloads::Scheduler && dice.chance(50);
     setup.resets_one_gpu = setup.shared_nodes && dice.chance(50);
-    setup.mute_webhook = !is_upgrade && setup.workloads == Workloads::Webhook && dice.chance(40);
+    setup.mute_webhook = setup.workloads == Workloads::Webhook && dice.chance(40);
 }
 
 fn setup(dice: &Dice, is_long: bool) -> Setup {
@@ -290,8 +280,7 @@ fn setup(dice: &Dice, is_long: bool) -> Setup {
         default_timeouts: is_long || dice.chance(10),
         cloud_restarts: dice.chance(70),
         agent_repairs: dice.chance(80),
-        old_agents_percent: dice.pick(&[0, 0, 50, 100]),
-        waiting_agents: false,
+        blind_agents_percent: dice.pick(&[0, 0, 50, 100]),
         strict_resets: false,
         ignores_gpu_processes: false,
         mute_webhook: false,

@@ -1,5 +1,6 @@
 use bytes::Bytes;
 use navarch_proto::fleet::{ScalePool, proposal::Kind};
+use navarch_store::OPERATING_LEVEL;
 
 use super::{
     agent_link::AgentLink,
@@ -49,9 +50,7 @@ struct Run<'a> {
 }
 
 impl Swarm {
-    /// Runs a scenario to its end or to its first violation. The rules of an earlier feature level
-    /// cannot be changed, so after a violation before the scenario raises the level, the run is
-    /// repeated at the raised level.
+    /// Runs a scenario to its end or to its first violation.
     ///
     /// # Errors
     ///
@@ -74,20 +73,16 @@ impl Swarm {
             step = if is_quiet { LONGEST_STEP.min(step * 2) } else { SHORTEST_STEP };
             run.plane.advance_to(run.next_change().min(run.plane.now() + step));
         }
-        if run.outcome.violation.is_some() && run.events.iter().any(raises_level) {
-            let (rises, events): (Vec<_>, _) =
-                scenario.events.iter().cloned().partition(raises_level);
-            let level = rises.iter().fold(scenario.level, |level, _| level + 1);
-            return Self::run_with(&Scenario { level, events, ..scenario.clone() }, tamper);
-        }
         Ok(Outcome { entries: run.plane.take_entries(), ..run.outcome })
     }
 }
 
 impl<'a> Run<'a> {
     fn start(scenario: &'a Scenario) -> Result<Self, SwarmError> {
+        if scenario.level < OPERATING_LEVEL {
+            return Err(SwarmError::OldLevel(scenario.level));
+        }
         let world = SharedWorld::new(scenario.seed, scenario.setup.clone());
-        world.lock().raises_level = scenario.events.iter().any(raises_level);
         let mut plane = ControlPlane::new(&world, scenario.seed);
         plane.open_session()?;
         plane.raise_level(scenario.level)?;
@@ -166,8 +161,4 @@ impl<'a> Run<'a> {
         let event = self.events.first().map_or(NEVER, |event| after(START, event.at));
         event.min(self.operator.next_plan()).min(self.world.lock().next_change())
     }
-}
-
-fn raises_level(event: &Event) -> bool {
-    event.action == Action::Command(Command::RaiseLevel)
 }

@@ -9,9 +9,9 @@ use super::{
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Scenario {
-    /// The random seed, which determines the jobs, the agents' versions and the instance IDs.
+    /// The random seed, which determines the jobs, the blind agents and the instance IDs.
     pub(crate) seed: u64,
-    /// The replica group's feature level at the start of the simulation.
+    /// The replica group's feature level.
     pub(crate) level: u32,
     pub(crate) duration: u32,
     pub(crate) setup: Setup,
@@ -215,7 +215,6 @@ pub(crate) enum Command {
     Restore {
         age: u32,
     },
-    RaiseLevel,
     /// Cancels an operation. If that puts its node into maintenance, the node is uncordoned later.
     CancelOperation {
         lasts: u32,

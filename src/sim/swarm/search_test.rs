@@ -48,7 +48,7 @@ fn starts(workloads: &str) -> Vec<Scenario> {
         Scenario::from_yaml(&format!(
             "seed: 0\nlevel: {}\nduration: 0\nevents: [{job}]\nsetup: {{workloads: {workloads}, \
              observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, \
-             agent_repairs: true, old_agents_percent: 0, job_gap: 0, scripted_jobs: true, pools: \
+             agent_repairs: true, job_gap: 0, scripted_jobs: true, pools: \
              [{{min_nodes: 0, nodes: 1, max_nodes: 2, spares: 0, auto_replace: true, repairs: \
              [reboot], reserved: false, at_once_percent: 100, per_hour_percent: 100, \
              has_cost_budget: false, drain_deadline: {deadline}}}]}}",

@@ -18,11 +18,9 @@ pub(crate) struct Setup {
     pub(crate) cloud_restarts: bool,
     /// Whether the agents are configured to reset GPUs and to reboot.
     pub(crate) agent_repairs: bool,
-    /// The share of agents that behave like those of release 0.2.0.
-    pub(crate) old_agents_percent: u64,
-    /// Whether the other agents behave like those of release 0.4, which read no permit.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub(crate) waiting_agents: bool,
+    /// The share of agents that cannot see the GPUs' processes, as in a container.
+    #[serde(default)]
+    pub(crate) blind_agents_percent: u64,
     /// Whether the driver refuses a reset while a process uses the GPUs, as NVIDIA's does.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) strict_resets: bool,
@@ -204,7 +202,6 @@ impl Setup {
                  uncordon_url: 'https://jobs.invalid/uncordon', drain_url: \
                  'https://jobs.invalid/drain', drain_status_url: 'https://jobs.invalid/drained'}}"
             }
-            // The default taint needs a feature level that not every scenario has.
             Workloads::Scheduler if self.is_kubernetes() => {
                 "{type: kubernetes, kubernetes: {status_taint: false}}"
             }

@@ -1,8 +1,4 @@
-use super::{
-    oracle::Invariant,
-    run::Swarm,
-    scenario::{Action, Command, Scenario},
-};
+use super::{oracle::Invariant, run::Swarm, scenario::Scenario};
 
 impl Swarm {
     /// Minimizes a failing scenario by removing the events that are not needed to violate
@@ -13,12 +9,7 @@ impl Swarm {
             let mut end = scenario.events.len();
             while end > 0 {
                 let (start, mut smaller) = (end.saturating_sub(size), scenario.clone());
-                // `RaiseLevel` events are kept, because the feature level determines which repair
-                // implementation is tested.
-                let kept = scenario.events[start..end]
-                    .iter()
-                    .filter(|event| event.action == Action::Command(Command::RaiseLevel));
-                smaller.events.splice(start..end, kept.cloned());
+                smaller.events.drain(start..end);
                 let violation = self.run(&smaller).ok().and_then(|outcome| outcome.violation);
                 if violation.is_some_and(|violation| violation.invariant == invariant) {
                     scenario = smaller;

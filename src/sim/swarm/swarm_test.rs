@@ -5,14 +5,14 @@ use navarch_fleet::HIGHEST_LEVEL;
 use super::{
     oracle::Invariant,
     run::Swarm,
-    scenario::{Action, Fault, Scenario},
+    scenario::{Action, Event, Fault, Scenario},
 };
 
 const REGRESSIONS: &str = include_str!("scenarios/regressions.yaml");
 /// Each scenario's first line names a rule of the gate, and the invariant that depends on it.
 const REMOVED_RULES: &str = include_str!("scenarios/removed-rules.yaml");
 /// The scenarios that are expected to fail. Each one's first line names the invariant and the cause.
-/// Those of the highest level are listed under "Known bugs" in docs/limits.md.
+/// They are listed under "Known bugs" in docs/limits.md.
 const KNOWN_FAILURES: &str = include_str!("scenarios/known-failures.yaml");
 
 /// The number of seeds to test, including those that only `tests/run.sh --slow` runs.
@@ -37,13 +37,13 @@ fn violations(scenarios: impl Iterator<Item = Scenario>) -> Vec<String> {
     failed.collect()
 }
 
-/// Generates the scenarios of `seeds`, except those that are stored as known failures. Every fourth
-/// one has the previous feature level, which an upgraded group keeps for a while.
+/// Generates the scenarios of `seeds`, except those that are stored as known failures.
 fn generated(seeds: Range<u64>) -> impl Iterator<Item = Scenario> {
-    let known = documents(KNOWN_FAILURES).map(|text| Scenario::from_yaml(text).unwrap());
-    let known: Vec<_> = known.map(|one| (one.seed, one.level)).collect();
-    let all = seeds.map(|seed| (seed, HIGHEST_LEVEL - u32::from(seed % 4 == 3)));
-    all.filter(move |one| !known.contains(one)).map(|(seed, level)| Scenario::generate(seed, level))
+    let known = documents(KNOWN_FAILURES).map(|text| Scenario::from_yaml(text).unwrap().seed);
+    let known: Vec<_> = known.collect();
+    seeds
+        .filter(move |seed| !known.contains(seed))
+        .map(|seed| Scenario::generate(seed, HIGHEST_LEVEL))
 }
 
 /// Replays every second scenario, so that two cores can share the list.
@@ -98,8 +98,8 @@ fn disabling_any_safety_check_on_node_disruption_causes_an_invariant_violation()
 
 #[test]
 #[cfg(debug_assertions)]
-fn old_agent_reboots_a_busy_machine_for_a_cleared_fault_only_if_it_counts_its_own_deadline() {
-    let scenario = Scenario::from_yaml(include_str!("scenarios/old-agent.yaml")).unwrap();
+fn blind_agent_reboots_a_busy_machine_for_a_cleared_fault_only_if_it_counts_its_own_deadline() {
+    let scenario = Scenario::from_yaml(include_str!("scenarios/blind-agent.yaml")).unwrap();
     let run = || Swarm::default().run(&scenario).unwrap().violation;
     assert_eq!(run(), None);
     let violation = navarch_fleet::JobRule::Permit.while_removed(run).expect("no violation");
@@ -118,32 +118,19 @@ fn each_known_failure_still_violates_its_invariant() {
 }
 
 #[test]
-fn invariant_checker_detects_replacement_of_an_unreachable_rack_at_feature_level_1() {
-    let dark_racks = (0..FIRST_SEEDS).filter_map(|seed| {
-        let mut scenario = Scenario::generate(seed, HIGHEST_LEVEL);
-        scenario.events.retain(|one| matches!(one.action, Action::Fault(Fault::DarkRack { .. })));
-        scenario.setup.pools.iter_mut().for_each(|pool| pool.external = None);
-        scenario.setup.resets_one_gpu = false;
-        (!scenario.events.is_empty()).then_some(scenario)
-    });
-    let (swarm, mut unprotected) =
-        (Swarm::default(), dark_racks.map(|one| Scenario { level: 1, ..one }));
-    let is_found = |scenario: &Scenario| {
-        swarm.run(scenario).unwrap().violation.is_some_and(|one| one.message.contains("whole rack"))
-    };
-    let found = unprotected.find(is_found).expect("no scenario shows the difference");
-    assert_eq!(violations([Scenario { level: HIGHEST_LEVEL, ..found }].into_iter()), [""; 0]);
-}
-
-#[test]
 fn minimized_failing_scenario_gives_the_same_outcome_after_a_yaml_round_trip() {
-    let (swarm, scenario) = (Swarm::default(), Scenario::generate(8, 1));
-    let shrunk = swarm.shrink(scenario.clone(), Invariant::InterruptionsAreDrained);
-    assert!(scenario.events.len() > 2);
-    assert_eq!(shrunk.events.len(), 2, "the notice and the pause remain");
+    let swarm = Swarm::default();
+    let mut known = documents(KNOWN_FAILURES).map(|text| Scenario::from_yaml(text).unwrap());
+    let minimal = known.find(|scenario| scenario.events.len() == 2).unwrap();
+    let invariant = swarm.run(&minimal).unwrap().violation.unwrap().invariant;
+    let mut scenario = minimal.clone();
+    let action = Action::Fault(Fault::LeaderChange);
+    scenario.events.insert(0, Event { at: 300, target: 0, action });
+    let shrunk = swarm.shrink(scenario, invariant);
+    assert_eq!(shrunk, minimal);
     let outcome = swarm.run(&shrunk).unwrap();
     assert_eq!(swarm.run(&Scenario::from_yaml(&shrunk.to_yaml()).unwrap()).unwrap(), outcome);
-    assert_eq!(outcome.violation.unwrap().invariant, Invariant::InterruptionsAreDrained);
+    assert_eq!(outcome.violation.unwrap().invariant, invariant);
 }
 
 #[test]
@@ -153,4 +140,10 @@ fn every_generated_scenario_is_valid_and_survives_a_yaml_round_trip() {
         scenario.setup.spec().unwrap();
         assert_eq!(Scenario::from_yaml(&scenario.to_yaml()).unwrap(), scenario, "seed {seed}");
     }
+}
+
+#[test]
+fn scenario_below_the_operating_level_is_refused() {
+    let error = Swarm::default().run(&Scenario::generate(0, 3)).unwrap_err();
+    assert!(error.to_string().starts_with("feature level 3 cannot be simulated"), "{error}");
 }

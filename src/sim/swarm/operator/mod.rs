@@ -65,7 +65,7 @@ impl Operator {
         world: &mut World,
         plane: &mut ControlPlane,
     ) -> Result<Option<usize>, SwarmError> {
-        if self.is_restoring && *command != Command::RaiseLevel {
+        if self.is_restoring {
             return Ok(None);
         }
         self.is_restoring |= matches!(command, Command::Restore { .. });
@@ -168,29 +168,11 @@ impl Context<'_> {
                 };
                 let affected = self.world.live().filter(is_affected).map(|one| one.number);
                 let affected = affected.collect();
-                if view.fleet.level() < 3 {
-                    self.world.old_snapshot_until = after(now, age);
-                }
                 self.plans.push((after(now, age), Plan::Restore(view, affected)));
             }
-            Command::RaiseLevel => self.raise_level()?,
             _ => {}
         }
         Ok(())
-    }
-
-    /// Raises the feature level. The invariant checks then ignore faults that level 1
-    /// did not store, and repair attempts that it counted as failed.
-    fn raise_level(&mut self) -> Result<(), SwarmError> {
-        let (fleet, now) = (self.plane.fleet(), self.world.now);
-        for machine in self.world.machines.iter_mut().filter(|_| !fleet.has_operations()) {
-            machine.has_final_notice = !machine.notices.is_empty() && !machine.has_live_agent(now);
-            machine.attempts_not_run = 0;
-            // Feature level 1 keeps only the first fault that each health rule matches.
-            let kept = fleet.node(&machine.id).is_some_and(|node| node.health.latched);
-            machine.override_findings_from(usize::from(kept));
-        }
-        self.plane.raise_level((fleet.level() + 1).min(navarch_fleet::HIGHEST_LEVEL))
     }
 
     fn node_command(&mut self, command: &Command, target: usize) -> Option<usize> {
@@ -379,8 +361,7 @@ impl Context<'_> {
                 }
                 let hold = machine.hold.take();
                 if hold.is_some_and(|hold| !hold.is_in_scheduler) {
-                    // At feature level 1, a check that passes again does not end its fault.
-                    match matches!(plan, Plan::Release(_)) && self.plane.fleet().has_operations() {
+                    match matches!(plan, Plan::Release(_)) {
                         true => self.issue(number, NodeCommandType::Uncordon, None),
                         false => self.clear_faults(number),
                     };
@@ -405,9 +386,7 @@ impl Context<'_> {
     }
 
     fn restore(&mut self, backup: &View, affected: &[usize]) -> Result<(), SwarmError> {
-        let level = self.plane.fleet().level();
         self.plane.restore(backup)?;
-        self.plane.raise_level(level)?;
         let has_webhook = self.world.setup.workloads == Workloads::Webhook;
         for machine in &mut self.world.machines {
             // Cordons made after the backup are forgotten on restore, because Navarch cannot read
@@ -440,11 +419,7 @@ impl Machine {
     /// far.
     fn override_findings(&mut self) {
         self.is_failure_overridden = self.reported_failure;
-        self.override_findings_from(0);
-    }
-
-    fn override_findings_from(&mut self, first: usize) {
-        for fault in self.faults.iter_mut().skip(first) {
+        for fault in &mut self.faults {
             fault.is_overridden = fault.reported_at.is_some();
         }
         for notice in self.notices.iter_mut().skip(first) {

@@ -43,8 +43,6 @@ struct Case<'a> {
     /// Whether the node has been out of service since a restore brought back an outdated record.
     has_restored_reason: bool,
     ends_job_early: bool,
-    below_level_2_at: u64,
-    has_level_2: bool,
 }
 
 impl Oracle {
@@ -96,8 +94,6 @@ impl Oracle {
                     .get(&machine.number)
                     .is_none_or(|at| *at < fleet.restored_ms() + LAG),
             ends_job_early: machine.all_jobs().any(|job| !self.may_end(act, machine, job, world)),
-            below_level_2_at: self.below_level_2_at,
-            has_level_2: fleet.has_operations(),
             is_needed_soon: (staying + 1..=others).contains(&wanted),
             is_surplus: others >= wanted
                 || is_in_abandoned_zone(machine, fleet)
@@ -159,7 +155,7 @@ impl Case<'_> {
         if self.act == Act::Launch && self.is_paused() {
             return Some((Invariant::SafeguardsApply, "while its pool was paused"));
         }
-        if self.act == Act::Launch || self.machine.has_final_notice {
+        if self.act == Act::Launch {
             return None;
         }
         if self.is_in_maintenance() {
@@ -216,12 +212,7 @@ impl Case<'_> {
     /// Returns whether the cloud has announced that it will reclaim the machine within `lead`.
     /// That permits nothing in an external pool, whose owner handles it.
     fn is_leaving(&self, lead: u64) -> bool {
-        // Below level 2, "a notice is stored without its kind" (docs/formats.md).
-        let is_final = |notice: &Notice| {
-            notice.kind != NoticeKind::Reboot
-                || self.machine.has_old_agent
-                || notice.reported_at.is_some_and(|at| at <= self.below_level_2_at)
-        };
+        let is_final = |notice: &Notice| notice.kind != NoticeKind::Reboot;
         !self.machine.is_external()
             && self.notices().any(|notice| is_final(notice) && notice.at <= self.now + lead)
     }
@@ -293,11 +284,7 @@ impl Case<'_> {
                 && !one.has_stale_record
         };
         let rack: Vec<_> = self.world.live().filter(|one| one.rack == self.machine.rack).collect();
-        // "A rack that became unreachable before the rise" may get no breaker (docs/formats.md).
-        let began_before_rise = self.has_level_2
-            && self.machine.dark_since.is_some_and(|at| at <= self.below_level_2_at);
         is_dark(self.machine)
-            && !began_before_rise
             && !self.is_for_rollout
             && rack.iter().filter(|one| one.number != self.machine.number).count() >= 3
             && rack.iter().all(|one| is_dark(one))

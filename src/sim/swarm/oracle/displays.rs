@@ -46,8 +46,8 @@ impl<'a> Displays<'a> {
             }
             // The drain continues, because a job has appeared since it finished.
             Some(_) if is_reopened => machine.job.is_some(),
-            // An agent that reports no processes waits for them itself (docs/formats.md).
-            Some(Step::ResetGpu | Step::Reboot) => machine.has_old_agent && machine.job.is_some(),
+            // An agent that reports no processes waits for them itself.
+            Some(Step::ResetGpu | Step::Reboot) => machine.has_blind_agent && machine.job.is_some(),
             // A provider has 24 hours for a host repair (docs/repairs.md).
             Some(Step::RepairHost) => operation
                 .and_then(|one| one.started_at)
@@ -84,11 +84,7 @@ impl Oracle {
             let message = format!("{id} {truth}, but has been shown as {state}");
             findings.push((Invariant::StatesAreTrue, message));
         }
-        // The cordon that "a failed manual repair has left" at level 1 becomes maintenance
-        // (docs/formats.md).
-        let is_inherited = node.operator_hold().is_some()
-            && machine.request.is_some_and(|one| one.at <= self.below_level_2_at);
-        if state.is_out_of_service() && !is_inherited {
+        if state.is_out_of_service() {
             findings.extend(displays.neglect(node, machine, world));
         }
         // "Once a machine's termination is decided, a fault opens an incident only while a job

@@ -35,7 +35,7 @@ const AHEAD: u64 = 30 * SECOND;
 enum Reason {
     Fault,
     StoppedGpu,
-    /// A request, a rollout's turn or a scale-down, each of which is one operation.
+    /// A request or a rollout's turn, each of which is one operation.
     Operation(OperationId),
 }
 
@@ -76,19 +76,11 @@ impl Oracle {
             // After a restore, "a fault that is still on record" counts again (docs/runbook.md).
             let has_restored_fault = machine.has_stale_record
                 && fleet.node(&machine.id).is_some_and(|one| one.faults().next().is_some());
-            // Below level 2, "`node repair` marks its nodes unhealthy" (docs/formats.md).
-            let was_marked = machine.request.is_some_and(|one| one.at <= self.below_level_2_at);
-            let has_fault =
-                history.has_xid || has_restored_fault || was_marked || machine.reported_failure;
+            let has_fault = history.has_xid || has_restored_fault || machine.reported_failure;
             history.countdowns.values_mut().for_each(|one| {
                 one.counted += if std::mem::take(&mut one.was_running) { elapsed } else { 0 };
             });
-            // Below level 3, a deadline is a fixed time, which later levels keep. A snapshot from
-            // such a level brings that time back.
-            let is_old = fleet.level() < 3 || world.now <= world.old_snapshot_until;
-            for (reason, limit) in
-                running_terms(machine, has_fault, was_marked, is_old, world, fleet)
-            {
+            for (reason, limit) in running_terms(machine, has_fault, world, fleet) {
                 let new = Countdown { counted: 0, limit, was_running: false };
                 history.countdowns.entry(reason).or_insert(new).was_running = true;
             }
@@ -109,12 +101,8 @@ impl Oracle {
         let drain = machine.hold.and_then(|hold| hold.drain);
         let drain = drain.filter(|_| act == Act::Evict || machine.is_given_up);
         let is_lost = match world.setup.workloads {
-            // A webhook is asked only about nodes.
-            Workloads::Webhook if history.is_none() || machine.has_node => false,
             // An agent's silence does not show that the job has stopped.
-            Workloads::Absent | Workloads::Webhook => {
-                self.is_below_level_4 && has_passed(machine.heartbeat_at + LOST)
-            }
+            Workloads::Absent | Workloads::Webhook => false,
             Workloads::Scheduler => has_passed(machine.reachable_at + LOST),
         };
         let mut notices = machine.notices.iter().filter(|one| one.is_expected(world.now));
@@ -133,8 +121,8 @@ impl Oracle {
         // Before the preflight check has passed, a workload system keeps jobs off the node.
         let is_unused = self.histories.get(&machine.number).is_some_and(|one| one.awaits_preflight)
             && (world.setup.workloads != Workloads::Absent || !machine.has_live_agent(world.now));
-        // An old agent lists no processes, but reports the utilization.
-        let sees_job = !machine.has_old_agent || !(has_system || self.is_below_level_4);
+        // A blind agent lists no processes, but reports the utilization.
+        let sees_job = !machine.has_blind_agent || !has_system;
         let is_agent_witness = sees_job && !world.setup.ignores_gpu_processes && !is_unused;
         // A workload system answers for a silent agent. Without one, the last heartbeat counts once
         // the agent is lost.
@@ -142,7 +130,7 @@ impl Oracle {
             false if has_system => false,
             false if machine.heartbeat_at + REACTION <= world.now => machine.reported_process,
             _ => {
-                let is_reported = !machine.has_old_agent || job.since < machine.heartbeat_at;
+                let is_reported = !machine.has_blind_agent || job.since < machine.heartbeat_at;
                 job.uses_gpus && job.since + FRESH < world.now && is_reported
             }
         };
@@ -190,22 +178,17 @@ impl Oracle {
             && (is_up || !deadlines.any(|at| at > world.now))
             && !fleet.alerts().any(|one| one.over.is_none() && *one.subject == *subject)
             && !is_combined();
-        // Each of the operator's commands begins a wait of its own. At level 2, an older drain becomes
-        // maintenance "from the time of the rise" (docs/formats.md).
+        // Each of the operator's commands begins a wait of its own.
         let at = drain.map_or(0, |one| one.at);
-        let at = if fleet.has_operations() { at.max(self.below_level_2_at) } else { at };
         let message = || format!("{} has waited for its job without an alert ({at})", machine.id);
         is_silent.then(|| (Invariant::WaitsAreAlerted, message()))
     }
 }
 
-/// Returns the reasons whose time is running, with their limits. `is_old` is whether the time cannot
-/// be suspended.
+/// Returns the reasons whose time is running, with their limits.
 fn running_terms(
     machine: &Machine,
     has_fault: bool,
-    was_marked: bool,
-    is_old: bool,
     world: &World,
     fleet: &FleetState,
 ) -> Vec<(Reason, u64)> {
@@ -213,41 +196,27 @@ fn running_terms(
     let (setup, controls) = (&world.setup.pools[machine.pool], &world.pools[machine.pool]);
     let configured = setup.drain_deadline.map(|seconds| u64::from(seconds) * SECOND);
     let limit = configured.unwrap_or(HOUR);
-    let may_run = is_old || world.allows_changes(machine.pool);
+    let may_run = world.allows_changes(machine.pool);
     let has_breaker = fleet.stopped_by(node, LogTime::from_ms(world.now)).is_some();
-    let may_repair = is_old || (may_run && !has_breaker);
-    let halted_in_boot = machine.halted_in_boot.filter(|_| fleet.level() >= 4);
-    let is_dead = [machine.stopped_in_boot, halted_in_boot].contains(&Some(machine.boots))
+    let may_repair = may_run && !has_breaker;
+    let is_dead = [machine.stopped_in_boot, machine.halted_in_boot].contains(&Some(machine.boots))
         && world.has_scheduler()
-        && (configured.is_none() || fleet.level() >= 4)
         && node.maintenance_since().is_none();
     let mut terms =
         Vec::from_iter((is_dead && has_fault && may_repair).then_some((Reason::StoppedGpu, FATAL)));
-    if !fleet.has_operations() {
-        // Level 1 has no operations, and gives the drain for a fault an hour in any case.
-        let is_drained = node.status() == NodeStatus::Draining;
-        terms.extend(is_drained.then_some((Reason::Fault, limit.min(HOUR))));
-    }
     // "A clock starts with the drain" (docs/jobs.md).
     let Some(operation) = node.operation().filter(|one| one.drain.is_some()) else { return terms };
-    // A request from below level 2 keeps the clock of its mark, and under a breaker "manual repairs
-    // and interruptions continue" (docs/safeguards.md).
-    let is_manual = was_marked && operation.cause == Cause::Operator && may_run;
-    terms.extend((is_manual || (has_fault && may_repair)).then_some((Reason::Fault, limit)));
+    terms.extend((has_fault && may_repair).then_some((Reason::Fault, limit)));
     let own = match operation.cause {
         Cause::Operator => {
-            let has_limit = configured.is_some() || has_fault || fleet.level() < 4;
+            let has_limit = configured.is_some() || has_fault;
             (machine.request.is_some() && may_run && has_limit).then_some(limit)
         }
         Cause::Planned => {
-            let rollout =
-                controls.rollout.as_ref().filter(|one| is_old || one.stopped_at.is_none());
+            let rollout = controls.rollout.as_ref().filter(|one| one.stopped_at.is_none());
             let seconds = rollout.and_then(|one| one.order.deadline).filter(|_| may_repair);
             seconds.map(|seconds| u64::from(seconds) * SECOND)
         }
-        Cause::ScaleDown if fleet.level() >= 4 => None,
-        Cause::ScaleDown if world.setup.workloads == Workloads::Absent => may_run.then_some(limit),
-        Cause::ScaleDown => configured.filter(|_| may_run),
         _ => None,
     };
     terms.extend(own.map(|limit| (Reason::Operation(operation.id), limit)));
@@ -274,13 +243,11 @@ pub(super) fn keeps_dead_job(
             .iter()
             .any(|one| is_stopping(one.xid, one.reported_at) && !one.is_overridden)
         && world.has_scheduler()
-        && (setup.drain_deadline.is_none() || fleet.level() >= 4)
         && (setup.auto_replace
             || (world.setup.agent_repairs && setup.repairs.contains(&Remedy::Reboot)))
         && machine.hold.is_none()
         && !machine.is_orphan
         && !machine.has_stale_record
-        && fleet.supports(navarch_fleet::Feature::Occupancy)
         && !is_stopped(world, fleet, machine.pool)
         && (unwell <= 2 || unwell * 100 <= world.members(machine.pool).count() * 55);
     let message = || format!("{} has kept a job on a stopped GPU", machine.id);

@@ -133,10 +133,6 @@ pub(crate) struct Oracle {
     impaired_at: u64,
     /// The most machines that each pool has wanted.
     largest: BTreeMap<usize, usize>,
-    /// The last time at which the feature level was below 2.
-    below_level_2_at: u64,
-    /// Whether the feature level was below 4 at the last check.
-    is_below_level_4: bool,
     /// The start time of each current condition that is a violation if it lasts too long.
     since: BTreeMap<(Invariant, String), u64>,
     /// The machines that were draining for a rollout at the last check.
@@ -170,7 +166,7 @@ impl Oracle {
             .extend((0..world.pools.len()).filter_map(|pool| dry_runs::judge(world, fleet, pool)));
         findings.extend(self.judge_rollouts(world, fleet));
         findings.extend(self.judge_external(world, fleet));
-        findings.extend(alerts::needless_pages(world, fleet).filter(|_| fleet.level() >= 3));
+        findings.extend(alerts::needless_pages(world, fleet));
         findings
             .extend((0..world.pools.len()).filter_map(|pool| self.judge_waste(world, fleet, pool)));
         findings.extend(self.judge_states(
@@ -189,10 +185,6 @@ impl Oracle {
 
     fn remember(&mut self, world: &mut World, fleet: &FleetState) {
         let now = world.now;
-        self.is_below_level_4 = fleet.level() < 4;
-        if fleet.level() < 2 {
-            self.below_level_2_at = now;
-        }
         if fleet.adoption().is_some()
             || world.scheduler_down_until.max(world.webhook_down_until) > now
         {

@@ -44,15 +44,13 @@ impl Oracle {
         findings.extend(world.live().filter_map(|one| self.is_falsely_drained(one, world)));
         let mut lasting = Vec::new();
         if fleet.adoption().is_none() {
-            for machine in world.machines.iter().filter(|_| fleet.level() >= 3) {
+            for machine in &world.machines {
                 lasting.extend(self.judge_display(machine, world, displays));
             }
             lasting.extend(
                 world.live().filter_map(|one| self.waits_silently(one, world, fleet, displays)),
             );
-            if fleet.level() >= 3 {
-                lasting.extend(super::alerts::missing(world, fleet, displays));
-            }
+            lasting.extend(super::alerts::missing(world, fleet, displays));
         }
         if !self.is_impaired(world) {
             for machine in world.live() {
@@ -68,7 +66,7 @@ impl Oracle {
                 lasting.extend(is_unused(machine, world, fleet));
                 lasting.extend(is_kept_idle(machine, world, fleet));
             }
-            for machine in world.machines.iter().filter(|_| fleet.level() >= 3) {
+            for machine in &world.machines {
                 lasting.extend(super::external::leftover(machine, world, fleet));
             }
             for pool in (0..world.pools.len()).filter(|pool| !is_stopped(world, fleet, *pool)) {

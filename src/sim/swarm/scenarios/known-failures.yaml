@@ -1,130 +1,8 @@
-# quarantine-needs-fault: a requested replacement quarantines the GPUs
-seed: 1
-level: 1
-duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 6, nodes: 6, max_nodes: 6, spares: 0, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}, {min_nodes: 1, nodes: 14, max_nodes: 14, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}]}
-events: [
-  {at: 960, target: 0, command: {kind: repair, action: replace}},
-  ]
----
-# maintenance-protects: a cordoned machine is restarted during its maintenance
-seed: 3
-level: 1
-duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 11, nodes: 21, max_nodes: 22, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
-events: [
-  {at: 5005, target: 16, command: {kind: cordon, lasts: 4800, work: firmware-update}},
-  ]
----
-# interruptions-are-drained: a spot notice drains nothing in a paused pool
-seed: 8
-level: 1
-duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 25, nodes: 25, max_nodes: 26, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
-events: [
-  {at: 3199, target: 16, fault: {kind: notice, notice: reclaim, lead: 120, withdrawn_after: null}},
-  {at: 3199, target: 16, command: {kind: pause, lasts: 300}},
-  ]
----
-# pools-recover: one failed check keeps a node out of service
-seed: 15
-level: 1
-duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 5, nodes: 9, max_nodes: 11, spares: 0, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: reactive, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 5400}, {min_nodes: 6, nodes: 6, max_nodes: 7, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: true, autoscaling: reactive, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: true, drain_deadline: null}]}
-events: [
-  {at: 4625, target: 6, fault: {kind: failing-check, lasts: 20, fixed_by: reboot}},
-  ]
----
-# disruptions-have-reasons: one error from a restart costs the machine
-seed: 21
-level: 1
-duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 7, nodes: 7, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
-events: [
-  {at: 770, target: 0, fault: {kind: restart-errors, error: server-error, count: 1}},
-  {at: 1000, target: 28, fault: {kind: dead-machine, fixed_by: reboot}},
-  ]
----
-# quarantine-needs-fault: a misspelled preflight check quarantines GPUs
-seed: 23
-level: 1
-duration: 14400
-setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 5, nodes: 5, max_nodes: 6, spares: 0, auto_replace: false, repairs: [reboot], preflight: misspelled, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
-events: [
-  ]
----
-# jobs-survive: a partition ends a job without a drain
-seed: 32
-level: 1
-duration: 14400
-setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 14, nodes: 27, max_nodes: 31, spares: 2, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
-events: [
-  {at: 852, target: 21, fault: {kind: partition, lasts: 600}},
-  ]
----
-# jobs-survive: a job is evicted long before the maintenance
-seed: 50
-level: 1
-duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 16, nodes: 16, max_nodes: 16, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 4, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
-events: [
-  {at: 4497, target: 30, fault: {kind: notice, notice: maintenance, lead: 6000, withdrawn_after: null}},
-  ]
----
-# states-are-true: below level 4, a host repair clears an XID of the next boot
-seed: 770001423
-level: 3
-duration: 14400
-setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: false, agent_repairs: true, old_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 1, nodes: 10, max_nodes: 12, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}]}
-events: [
-  {at: 720, target: 0, fault: {kind: notice, notice: reclaim, lead: 120, withdrawn_after: null}},
-  {at: 5239, target: 19, fault: {kind: notice, notice: maintenance, lead: 3600, withdrawn_after: null}},
-  {at: 5249, target: 19, fault: {kind: xid, code: 79, fixed_by: repair-host}},
-  {at: 5387, target: 18, command: {kind: set-spares, spares: 1}},
-  {at: 6492, target: 30, command: {kind: scale, by: -3}},
-  {at: 6892, target: 30, fault: {kind: dead-agent, lasts: null}},
-  {at: 6912, target: 30, command: {kind: uncordon}},
-  ]
----
-# jobs-survive: below level 4, a failed preflight check does not ask the webhook
-seed: 770003021
-level: 3
-duration: 14400
-setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 3, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 3, nodes: 3, max_nodes: 7, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: scheduled, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 16, zones: [2, 4, 24], falls_back: true}, rack_size: 5}
-events: [
-  {at: 964, target: 1, fault: {kind: stray-job, lasts: 4800, listed_after: 0}},
-  ]
----
-# waits-are-alerted: below level 4, each operation that takes over restarts a fault's deadline
-seed: 0
-level: 3
-duration: 46800
-setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 0, scripted_jobs: true, pools: [{min_nodes: 5, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], reserved: false, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
-events: [
-  {at: 600, target: 0, fault: {kind: stray-job, listed_after: 0}},
-  {at: 900, target: 0, fault: {kind: xid, code: 79, fixed_by: reboot}},
-  {at: 3900, target: 0, fault: {kind: dead-agent, lasts: 180}},
-  {at: 6900, target: 0, fault: {kind: dead-agent, lasts: 180}},
-  {at: 9900, target: 0, fault: {kind: dead-agent, lasts: 180}},
-  {at: 12900, target: 0, fault: {kind: dead-agent, lasts: 180}},
-  {at: 15900, target: 0, fault: {kind: dead-agent, lasts: 180}},
-  {at: 18900, target: 0, fault: {kind: dead-agent, lasts: 180}},
-  {at: 21900, target: 0, fault: {kind: dead-agent, lasts: 180}},
-  {at: 24900, target: 0, fault: {kind: dead-agent, lasts: 180}},
-  {at: 27900, target: 0, fault: {kind: dead-agent, lasts: 180}},
-  {at: 30900, target: 0, fault: {kind: dead-agent, lasts: 180}},
-  {at: 33900, target: 0, fault: {kind: dead-agent, lasts: 180}},
-  {at: 36900, target: 0, fault: {kind: dead-agent, lasts: 180}},
-  {at: 39900, target: 0, fault: {kind: dead-agent, lasts: 180}},
-  {at: 42900, target: 0, fault: {kind: dead-agent, lasts: 180}},
-  {at: 45900, target: 0, fault: {kind: dead-agent, lasts: 180}},
-]
----
 # machines-are-used: after a restore, a node in maintenance that has been silent since keeps an extra machine
 seed: 202382
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 0, nodes: 4, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}, {min_nodes: 0, nodes: 5, max_nodes: 8, spares: 1, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 0, nodes: 4, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}, {min_nodes: 0, nodes: 5, max_nodes: 8, spares: 1, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
 events: [
   {at: 0, target: 0, fault: {kind: jobs, count: 8}},
   {at: 0, target: 1, fault: {kind: jobs, count: 10}},
@@ -141,7 +19,7 @@ events: [
 seed: 970001541
 level: 4
 duration: 57600
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 0, nodes: 8, max_nodes: 10, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 16, zones: [1, 0], falls_back: false}}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 60, pools: [{min_nodes: 0, nodes: 8, max_nodes: 10, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 16, zones: [1, 0], falls_back: false}}
 events: [
   {at: 934, target: 0, fault: {kind: gang, nodes: 6, lasts: 3600, returns_every: 1800}},
   {at: 1560, target: 31, fault: {kind: termination-refusals, lasts: 1800}},
@@ -149,14 +27,11 @@ events: [
 ---
 # waits-are-alerted: a lost orphan with a dead job raises no alert while it waits for a breaker that an operator has opened
 seed: 970002122
-level: 1
+level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, strict_resets: true, job_gap: 60, pools: [{min_nodes: 1, nodes: 6, max_nodes: 8, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], rack_size: 5}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, strict_resets: true, job_gap: 60, pools: [{min_nodes: 1, nodes: 6, max_nodes: 8, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], rack_size: 5}
 events: [
   {at: 1953, target: 11, fault: {kind: orphan, has_agent: true}},
-  {at: 1974, target: 0, command: {kind: raise-level}},
-  {at: 1974, target: 0, command: {kind: raise-level}},
-  {at: 1974, target: 0, command: {kind: raise-level}},
   {at: 2146, target: 32, fault: {kind: dark-rack, lasts: 4800}},
   {at: 3309, target: 7, command: {kind: open-breaker, lasts: 2700}},
   {at: 4220, target: 14, fault: {kind: dead-machine, fixed_by: reboot}},
@@ -166,7 +41,7 @@ events: [
 seed: 970003032
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, waiting_agents: true, strict_resets: true, job_gap: 600, pools: [{min_nodes: 0, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}, {min_nodes: 0, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: misspelled, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, strict_resets: true, job_gap: 600, pools: [{min_nodes: 0, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}, {min_nodes: 0, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: misspelled, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 0, target: 1, fault: {kind: jobs, count: 10}},
   {at: 966, target: 0, command: {kind: cancel-operation, lasts: 4800}},
@@ -179,7 +54,7 @@ events: [
 seed: 970003114
 level: 4
 duration: 57600
-setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, strict_resets: true, job_gap: 60, pools: [{min_nodes: 0, nodes: 4, max_nodes: 5, spares: 1, auto_replace: false, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}, {min_nodes: 0, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 16, zones: [1, 12], falls_back: false, single_zone: true}}
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, strict_resets: true, job_gap: 60, pools: [{min_nodes: 0, nodes: 4, max_nodes: 5, spares: 1, auto_replace: false, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}, {min_nodes: 0, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 16, zones: [1, 12], falls_back: false, single_zone: true}}
 events: [
   {at: 988, target: 1, fault: {kind: gang, nodes: 4, lasts: 57600, returns_every: 900}},
   {at: 4560, target: 1, fault: {kind: jobs, count: 1}},
@@ -189,7 +64,7 @@ events: [
 seed: 970004449
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, strict_resets: true, job_gap: 60, pools: [{min_nodes: 6, nodes: 6, max_nodes: 8, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: karpenter, selects: false}}], site: {boot_minutes: 5, zones: [0, 3, 18], falls_back: true}}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, strict_resets: true, job_gap: 60, pools: [{min_nodes: 6, nodes: 6, max_nodes: 8, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: karpenter, selects: false}}], site: {boot_minutes: 5, zones: [0, 3, 18], falls_back: true}}
 events: [
   {at: 604, target: 1, fault: {kind: vanish}},
   {at: 612, target: 3, fault: {kind: vanish}},
@@ -205,41 +80,11 @@ events: [
   {at: 1707, target: 33, command: {kind: restore, age: 240}},
   ]
 ---
-# disruptions-have-reasons: a notice from level 1 cannot be withdrawn
-seed: 970005025
-level: 1
-duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: false, old_agents_percent: 0, strict_resets: true, job_gap: 3600, pools: [{min_nodes: 6, nodes: 6, max_nodes: 8, spares: 0, auto_replace: true, repairs: [reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
-events: [
-  {at: 1969, target: 3, fault: {kind: vanish}},
-  {at: 5488, target: 28, fault: {kind: xid, code: 119, fixed_by: reset-gpu}},
-  {at: 5597, target: 11, fault: {kind: notice, notice: maintenance, lead: 3600, withdrawn_after: 30}},
-  {at: 5601, target: 12, fault: {kind: notice, notice: maintenance, lead: 3600, withdrawn_after: 30}},
-  {at: 5605, target: 13, fault: {kind: notice, notice: maintenance, lead: 3600, withdrawn_after: 30}},
-  {at: 7131, target: 0, command: {kind: raise-level}},
-  {at: 7131, target: 0, command: {kind: raise-level}},
-  {at: 7131, target: 0, command: {kind: raise-level}},
-  ]
----
-# outages-are-listed: a termination from level 1 has no problem while its provider refuses it
-seed: 970008023
-level: 1
-duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 3, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 4, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
-events: [
-  {at: 640, target: 0, fault: {kind: notice, notice: maintenance, lead: 1209600, withdrawn_after: null}},
-  {at: 640, target: 0, fault: {kind: termination-refusals, lasts: 1800}},
-  {at: 760, target: 0, fault: {kind: dead-machine, fixed_by: replace}},
-  {at: 895, target: 0, command: {kind: raise-level}},
-  {at: 895, target: 0, command: {kind: raise-level}},
-  {at: 895, target: 0, command: {kind: raise-level}},
-  ]
----
 # safeguards-apply: a node in maintenance whose machine is gone still counts toward an external pool's disruption budget
 seed: 970007203
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, strict_resets: true, job_gap: 60, pools: [{min_nodes: 28, nodes: 28, max_nodes: 30, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: label, selects: true}}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, strict_resets: true, job_gap: 60, pools: [{min_nodes: 28, nodes: 28, max_nodes: 30, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: label, selects: true}}]}
 events: [
   {at: 1464, target: 4, command: {kind: drain, lasts: 4800, deadline: 3600}},
   {at: 1504, target: 4, fault: {kind: vanish}},
@@ -249,32 +94,14 @@ events: [
   {at: 3850, target: 1, fault: {kind: owner-scales, by: 1, announces: false}},
   ]
 ---
-# jobs-survive: a termination that level 1 began for a partitioned machine cannot be withdrawn
-seed: 970008531
-level: 1
-duration: 14400
-setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, strict_resets: true, job_gap: 60, pools: [{min_nodes: 5, nodes: 10, max_nodes: 12, spares: 0, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: reactive, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 12, max_nodes: 12, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}]}
-events: [
-  {at: 1340, target: 10, fault: {kind: xid, code: 119, fixed_by: repair-host}},
-  {at: 1509, target: 26, command: {kind: open-breaker, lasts: 1200}},
-  {at: 1519, target: 26, fault: {kind: dead-agent, lasts: 1800}},
-  {at: 2316, target: 20, fault: {kind: termination-refusals, lasts: 600}},
-  {at: 2848, target: 0, command: {kind: raise-level}},
-  {at: 2848, target: 0, command: {kind: raise-level}},
-  {at: 2848, target: 0, command: {kind: raise-level}},
-  ]
----
 # pools-recover: a job that starts during `instance terminate` has no deadline, and its machine uses up the disruption budget
 seed: 970008723
-level: 1
+level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 5, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 5, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 640, target: 0, fault: {kind: launch-refusals, error: rate-limited, lasts: 2340}},
   {at: 640, target: 0, fault: {kind: failing-check, lasts: 300, fixed_by: reboot}},
-  {at: 875, target: 0, command: {kind: raise-level}},
-  {at: 875, target: 0, command: {kind: raise-level}},
-  {at: 875, target: 0, command: {kind: raise-level}},
   {at: 875, target: 0, fault: {kind: termination-refusals, lasts: 1800}},
   {at: 875, target: 0, fault: {kind: stopped-machine}},
   {at: 935, target: 0, command: {kind: terminate, deadline: 5400}},
@@ -287,7 +114,7 @@ events: [
 seed: 970009679
 level: 4
 duration: 14400
-setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 50, strict_resets: true, job_gap: 3600, pools: [{min_nodes: 4, nodes: 7, max_nodes: 10, spares: 1, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: manual, selects: false}}], rack_size: 5}
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, blind_agents_percent: 50, strict_resets: true, job_gap: 3600, pools: [{min_nodes: 4, nodes: 7, max_nodes: 10, spares: 1, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: manual, selects: false}}], rack_size: 5}
 events: [
   {at: 960, target: 0, fault: {kind: xid, code: 79, fixed_by: reboot}},
   {at: 1333, target: 25, command: {kind: rollout, action: replace, max_unavailable: 1, max_surge: null, deadline: null}},
@@ -298,7 +125,7 @@ events: [
 seed: 104347
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: false, agent_repairs: false, old_agents_percent: 100, shared_nodes: true, resets_one_gpu: true, job_gap: 3600, pools: [{min_nodes: 1, nodes: 3, max_nodes: 4, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: true, drain_deadline: 600}, {min_nodes: 0, nodes: 4, max_nodes: 6, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: false, agent_repairs: false, blind_agents_percent: 100, shared_nodes: true, resets_one_gpu: true, job_gap: 3600, pools: [{min_nodes: 1, nodes: 3, max_nodes: 4, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: true, drain_deadline: 600}, {min_nodes: 0, nodes: 4, max_nodes: 6, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 0, target: 0, fault: {kind: jobs, count: 6}},
   {at: 0, target: 1, fault: {kind: jobs, count: 8}},
@@ -314,9 +141,9 @@ events: [
 ---
 # pages-are-needed: a rack's breaker pages although the provider has just confirmed that its machines are gone
 seed: 104363
-level: 1
+level: 4
 duration: 14400
-setup: {workloads: absent, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 3, nodes: 5, max_nodes: 8, spares: 2, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 2, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], rack_size: 8}
+setup: {workloads: absent, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 3, nodes: 5, max_nodes: 8, spares: 2, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 2, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], rack_size: 8}
 events: [
   {at: 720, target: 0, command: {kind: restore, age: 900}},
   {at: 774, target: 9, fault: {kind: vanish}},
@@ -329,22 +156,16 @@ events: [
   {at: 802, target: 16, fault: {kind: vanish}},
   {at: 6640, target: 23, command: {kind: repair, action: repair-host}},
   {at: 6680, target: 23, fault: {kind: xid, code: 79, fixed_by: reboot}},
-  {at: 6947, target: 0, command: {kind: raise-level}},
-  {at: 6947, target: 0, command: {kind: raise-level}},
-  {at: 6947, target: 0, command: {kind: raise-level}},
   ]
 ---
 # jobs-survive: after a restore, a drain starts again with a `drain_deadline` that was lowered during it
 seed: 180812458
-level: 1
+level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 100, strict_resets: true, job_gap: 600, pools: [{min_nodes: 1, nodes: 12, max_nodes: 15, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 12, nodes: 12, max_nodes: 13, spares: 1, auto_replace: true, repairs: [reboot, repair-host], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 100, strict_resets: true, job_gap: 600, pools: [{min_nodes: 1, nodes: 12, max_nodes: 15, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 12, nodes: 12, max_nodes: 13, spares: 1, auto_replace: true, repairs: [reboot, repair-host], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 1139, target: 39, fault: {kind: endless-job}},
   {at: 1159, target: 39, fault: {kind: failing-check, lasts: null, fixed_by: reboot}},
-  {at: 1931, target: 0, command: {kind: raise-level}},
-  {at: 1931, target: 0, command: {kind: raise-level}},
-  {at: 1931, target: 0, command: {kind: raise-level}},
   {at: 1951, target: 0, command: {kind: set-drain-deadline, deadline: 300}},
   {at: 2273, target: 5, command: {kind: restore, age: 780}},
   ]
@@ -353,7 +174,7 @@ events: [
 seed: 167920604
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, ignores_gpu_processes: true, job_gap: 600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 5, spares: 0, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 3, max_nodes: 4, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], rack_size: 8}
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, ignores_gpu_processes: true, job_gap: 600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 5, spares: 0, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 3, max_nodes: 4, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], rack_size: 8}
 events: [
   {at: 0, target: 0, fault: {kind: jobs, count: 10}},
   {at: 960, target: 0, command: {kind: open-breaker, lasts: 2700}},
@@ -361,24 +182,11 @@ events: [
   {at: 3659, target: 11, fault: {kind: scheduler-outage, lasts: 960}},
   ]
 ---
-# outages-page: a rack that became unreachable at level 1 gets no breaker after the rise
-seed: 200339
-level: 1
-duration: 14400
-setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 4, nodes: 8, max_nodes: 12, spares: 2, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
-events: [
-  {at: 640, target: 0, command: {kind: pause, lasts: 300}},
-  {at: 1221, target: 2, fault: {kind: dark-rack, lasts: 4800}},
-  {at: 2221, target: 0, command: {kind: raise-level}},
-  {at: 2221, target: 0, command: {kind: raise-level}},
-  {at: 2221, target: 0, command: {kind: raise-level}},
-  ]
----
 # states-are-true: the finished drain of a node without a list of processes cannot be reopened
 seed: 127
 level: 4
 duration: 14400
-setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 1, nodes: 8, max_nodes: 8, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, blind_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 1, nodes: 8, max_nodes: 8, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 1600, target: 37, command: {kind: drain, lasts: 3600, deadline: null}},
   {at: 4174, target: 16, fault: {kind: stray-job, lasts: 600, listed_after: null}},

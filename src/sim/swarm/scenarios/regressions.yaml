@@ -2,7 +2,7 @@
 seed: 8
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 25, nodes: 25, max_nodes: 26, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, blind_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 25, nodes: 25, max_nodes: 26, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 800, target: 20, command: {kind: scale, by: -2}},
   {at: 1258, target: 13, fault: {kind: notice, notice: reclaim, lead: 120, withdrawn_after: null}},
@@ -37,7 +37,7 @@ events: [
 seed: 41
 level: 4
 duration: 14400
-setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 10, nodes: 10, max_nodes: 10, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 10, nodes: 10, max_nodes: 10, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 1566, target: 37, fault: {kind: leader-change}},
   {at: 1964, target: 37, command: {kind: cancel-operation, lasts: 2700}},
@@ -63,7 +63,7 @@ events: [
 seed: 57
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 9, spares: 2, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 9, spares: 2, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 720, target: 0, fault: {kind: notice, notice: maintenance, lead: 1200, withdrawn_after: null}},
   {at: 760, target: 0, command: {kind: scale, by: 1}},
@@ -80,7 +80,7 @@ events: [
 seed: 64
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 1, nodes: 3, max_nodes: 4, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 2, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: misspelled, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 1, nodes: 3, max_nodes: 4, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 2, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: misspelled, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 2484, target: 33, command: {kind: observe, lasts: 4800}},
   {at: 3102, target: 17, command: {kind: drain, lasts: 1200, deadline: 300}},
@@ -104,7 +104,7 @@ events: [
 seed: 119
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 2, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [reboot], preflight: misspelled, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 5400}, {min_nodes: 2, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 2, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [reboot], preflight: misspelled, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 5400}, {min_nodes: 2, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 1404, target: 24, command: {kind: scheduler-cordon, lasts: 2700, work: firmware-update}},
   {at: 1641, target: 16, command: {kind: drain, lasts: 300, deadline: 3600}},
@@ -130,7 +130,7 @@ events: [
 seed: 253
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 2, nodes: 4, max_nodes: 8, spares: 2, auto_replace: false, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 4, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, job_gap: 600, pools: [{min_nodes: 2, nodes: 4, max_nodes: 8, spares: 2, auto_replace: false, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 4, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}]}
 events: [
   {at: 717, target: 18, command: {kind: drain, lasts: 1200, deadline: 3600}},
   {at: 853, target: 15, fault: {kind: scheduler-outage, lasts: 1020}},
@@ -166,7 +166,7 @@ events: [
 seed: 492
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 7, nodes: 7, max_nodes: 8, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 3600, pools: [{min_nodes: 7, nodes: 7, max_nodes: 8, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 600, target: 4, command: {kind: rollout, action: upgrade, max_unavailable: 4, max_surge: null, deadline: 300}},
   {at: 690, target: 1, fault: {kind: dead-machine, fixed_by: replace}},
@@ -195,7 +195,7 @@ events: [
 seed: 565
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 2, nodes: 5, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: demand, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 2, nodes: 5, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: demand, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 0, target: 0, fault: {kind: jobs, count: 10}},
   {at: 650, target: 19, fault: {kind: jobs, count: 3}},
@@ -233,7 +233,7 @@ events: [
 seed: 765
 level: 4
 duration: 14400
-setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 3, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: 600}]}
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, blind_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 3, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: 600}]}
 events: [
   {at: 600, target: 0, fault: {kind: notice, notice: reboot, lead: 1209600, withdrawn_after: null}},
   {at: 720, target: 0, fault: {kind: xid, code: 54, fixed_by: repair-host}},
@@ -252,9 +252,9 @@ events: [
   ]
 ---
 seed: 1147
-level: 1
+level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 1, nodes: 6, max_nodes: 8, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 1, nodes: 6, max_nodes: 8, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 1193, target: 28, fault: {kind: partition, lasts: 600}},
   {at: 1894, target: 2, fault: {kind: xid, code: 119, fixed_by: reboot}},
@@ -267,16 +267,13 @@ events: [
   {at: 5364, target: 10, fault: {kind: partition, lasts: 2400}},
   {at: 5368, target: 11, fault: {kind: partition, lasts: 2400}},
   {at: 5374, target: 10, fault: {kind: partition, lasts: 600}},
-  {at: 5459, target: 0, command: {kind: raise-level}},
-  {at: 5459, target: 0, command: {kind: raise-level}},
-  {at: 5459, target: 0, command: {kind: raise-level}},
   {at: 5695, target: 10, fault: {kind: xid, code: 48, fixed_by: reset-gpu}},
   ]
 ---
 seed: 1327
-level: 1
+level: 4
 duration: 14400
-setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 4, nodes: 7, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 4, nodes: 7, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 874, target: 10, fault: {kind: restart-errors, error: server-error, count: 2}},
   {at: 960, target: 0, fault: {kind: dead-agent, lasts: 1800}},
@@ -288,9 +285,6 @@ events: [
   {at: 2370, target: 32, command: {kind: scheduler-cordon, lasts: 300, work: firmware-update}},
   {at: 2370, target: 32, fault: {kind: dead-agent, lasts: null}},
   {at: 2599, target: 31, fault: {kind: restart-errors, error: rate-limited, count: 8}},
-  {at: 2828, target: 0, command: {kind: raise-level}},
-  {at: 2828, target: 0, command: {kind: raise-level}},
-  {at: 2828, target: 0, command: {kind: raise-level}},
   {at: 4453, target: 7, command: {kind: rollout, action: reboot, max_unavailable: 1, max_surge: null, deadline: 300}},
   {at: 4962, target: 12, fault: {kind: restart-errors, error: rate-limited, count: 1}},
   {at: 5831, target: 36, command: {kind: scheduler-cordon, lasts: 2700, work: null}},
@@ -308,7 +302,7 @@ events: [
 seed: 1338
 level: 4
 duration: 14400
-setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 1, nodes: 9, max_nodes: 10, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: scheduled, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: true, agent_repairs: true, job_gap: 60, pools: [{min_nodes: 1, nodes: 9, max_nodes: 10, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: scheduled, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 658, target: 28, fault: {kind: leader-change}},
   {at: 1109, target: 2, fault: {kind: notice, notice: reboot, lead: 3600, withdrawn_after: null}},
@@ -331,7 +325,7 @@ events: [
 seed: 1356
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 1, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 5, max_nodes: 5, spares: 0, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: true, drain_deadline: 600}]}
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 1, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 5, max_nodes: 5, spares: 0, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: true, drain_deadline: 600}]}
 events: [
   {at: 0, target: 0, fault: {kind: jobs, count: 6}},
   {at: 0, target: 1, fault: {kind: jobs, count: 10}},
@@ -357,7 +351,7 @@ events: [
 seed: 1397
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 1, nodes: 7, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 1, nodes: 7, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}]}
 events: [
   {at: 600, target: 33, command: {kind: rollout, action: replace, max_unavailable: 1, max_surge: null, deadline: null}},
   {at: 683, target: 34, command: {kind: scale, by: 2}},
@@ -387,7 +381,7 @@ events: [
 seed: 1564
 level: 4
 duration: 14400
-setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 3, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 4, nodes: 4, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}]}
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 3, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 4, nodes: 4, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}]}
 events: [
   {at: 720, target: 0, command: {kind: scheduler-cordon, lasts: 2700, work: firmware-update}},
   {at: 772, target: 5, fault: {kind: failing-check, lasts: 300, fixed_by: reboot}},
@@ -420,7 +414,7 @@ events: [
 seed: 1576
 level: 4
 duration: 14400
-setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 8, nodes: 8, max_nodes: 10, spares: 1, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, job_gap: 3600, pools: [{min_nodes: 8, nodes: 8, max_nodes: 10, spares: 1, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 863, target: 32, command: {kind: pause, lasts: 2700}},
   {at: 899, target: 15, command: {kind: repair, action: reset-gpu}},
@@ -446,7 +440,7 @@ events: [
 seed: 1658
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 7, nodes: 7, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: true, agent_repairs: true, job_gap: 3600, pools: [{min_nodes: 7, nodes: 7, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 600, target: 38, command: {kind: rollout, action: replace, max_unavailable: 4, max_surge: 0, deadline: 300}},
   {at: 670, target: 37, fault: {kind: orphan, has_agent: true}},
@@ -476,7 +470,7 @@ events: [
 seed: 1927
 level: 4
 duration: 14400
-setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 11, nodes: 21, max_nodes: 23, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: misspelled, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 11, nodes: 21, max_nodes: 23, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: misspelled, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 600, target: 15, command: {kind: rollout, action: reboot, max_unavailable: 2, max_surge: null, deadline: null}},
   {at: 819, target: 11, command: {kind: drain, lasts: 4800, deadline: 300}},
@@ -505,7 +499,7 @@ events: [
 seed: 1964
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 2, nodes: 3, max_nodes: 4, spares: 0, auto_replace: true, repairs: [reboot, repair-host], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 5, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: false, job_gap: 60, pools: [{min_nodes: 2, nodes: 3, max_nodes: 4, spares: 0, auto_replace: true, repairs: [reboot, repair-host], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 5, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 720, target: 0, fault: {kind: leader-change}},
   {at: 1559, target: 2, fault: {kind: vanish}},
@@ -536,7 +530,7 @@ events: [
 seed: 2012
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 3, nodes: 3, max_nodes: 5, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}, {min_nodes: 2, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: true, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: false, job_gap: 3600, pools: [{min_nodes: 3, nodes: 3, max_nodes: 5, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}, {min_nodes: 2, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: true, drain_deadline: null}]}
 events: [
   {at: 600, target: 0, command: {kind: rollout, action: upgrade, max_unavailable: 1, max_surge: null, deadline: null}},
   {at: 610, target: 0, command: {kind: cordon, lasts: 1200, work: driver-upgrade}},
@@ -565,9 +559,9 @@ events: [
   ]
 ---
 seed: 2038
-level: 1
+level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 2, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [repair-host], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 1, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}]}
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 2, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [repair-host], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 1, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}]}
 events: [
   {at: 1734, target: 21, fault: {kind: leader-change}},
   {at: 1734, target: 21, command: {kind: uncordon}},
@@ -579,9 +573,6 @@ events: [
   {at: 2866, target: 7, fault: {kind: restart-errors, error: server-error, count: 2}},
   {at: 3202, target: 7, command: {kind: cancel-operation, lasts: 300}},
   {at: 3350, target: 9, fault: {kind: dead-machine, fixed_by: replace}},
-  {at: 3412, target: 0, command: {kind: raise-level}},
-  {at: 3412, target: 0, command: {kind: raise-level}},
-  {at: 3412, target: 0, command: {kind: raise-level}},
   {at: 5535, target: 19, command: {kind: cordon, lasts: 300, work: null}},
   {at: 5895, target: 19, fault: {kind: restart-errors, error: server-error, count: 1}},
   {at: 5905, target: 19, fault: {kind: xid, code: 48, fixed_by: reset-gpu}},
@@ -593,7 +584,7 @@ events: [
 seed: 2106
 level: 4
 duration: 14400
-setup: {workloads: webhook, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 1, nodes: 13, max_nodes: 13, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 4, nodes: 8, max_nodes: 10, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: burn-in, reserved: true, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}]}
+setup: {workloads: webhook, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 1, nodes: 13, max_nodes: 13, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 4, nodes: 8, max_nodes: 10, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: burn-in, reserved: true, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}]}
 events: [
   {at: 610, target: 0, fault: {kind: vanish}},
   {at: 610, target: 0, command: {kind: scale, by: -1}},
@@ -620,17 +611,14 @@ events: [
   ]
 ---
 seed: 2121
-level: 1
+level: 4
 duration: 14400
-setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 4, nodes: 4, max_nodes: 4, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}, {min_nodes: 4, nodes: 4, max_nodes: 4, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: 5400}]}
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 4, nodes: 4, max_nodes: 4, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}, {min_nodes: 4, nodes: 4, max_nodes: 4, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: 5400}]}
 events: [
   {at: 1911, target: 21, fault: {kind: restart-errors, error: server-error, count: 1}},
   {at: 2618, target: 3, command: {kind: rollout, action: replace, max_unavailable: 4, max_surge: 0, deadline: 300}},
   {at: 3218, target: 3, fault: {kind: partition, lasts: 600}},
   {at: 4955, target: 0, fault: {kind: failing-check, lasts: 300, fixed_by: reboot}},
-  {at: 5074, target: 0, command: {kind: raise-level}},
-  {at: 5074, target: 0, command: {kind: raise-level}},
-  {at: 5074, target: 0, command: {kind: raise-level}},
   {at: 6424, target: 38, fault: {kind: restart-errors, error: server-error, count: 8}},
   {at: 6428, target: 39, fault: {kind: restart-errors, error: server-error, count: 8}},
   {at: 6432, target: 40, fault: {kind: restart-errors, error: server-error, count: 8}},
@@ -639,24 +627,21 @@ events: [
   ]
 ---
 seed: 2273
-level: 1
+level: 4
 duration: 14400
-setup: {workloads: absent, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 2, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 5, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}]}
+setup: {workloads: absent, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 60, pools: [{min_nodes: 2, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 5, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}]}
 events: [
   {at: 640, target: 0, fault: {kind: notice, notice: reclaim, lead: 120, withdrawn_after: null}},
   {at: 5476, target: 11, fault: {kind: orphan, has_agent: true}},
   {at: 5501, target: 2, command: {kind: cordon, lasts: 4800, work: null}},
   {at: 5541, target: 2, fault: {kind: notice, notice: maintenance, lead: 1209600, withdrawn_after: 180}},
-  {at: 5627, target: 0, command: {kind: raise-level}},
-  {at: 5627, target: 0, command: {kind: raise-level}},
-  {at: 5627, target: 0, command: {kind: raise-level}},
   {at: 5779, target: 2, command: {kind: cancel-operation, lasts: 300}},
   ]
 ---
 seed: 2387
 level: 4
 duration: 14400
-setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 3, nodes: 5, max_nodes: 5, spares: 0, auto_replace: true, repairs: [], preflight: misspelled, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, job_gap: 3600, pools: [{min_nodes: 3, nodes: 5, max_nodes: 5, spares: 0, auto_replace: true, repairs: [], preflight: misspelled, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 1074, target: 21, fault: {kind: partition, lasts: 2400}},
   {at: 1074, target: 21, fault: {kind: xid, code: 119, fixed_by: reset-gpu}},
@@ -686,9 +671,9 @@ events: [
   ]
 ---
 seed: 2663
-level: 1
+level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 7, nodes: 7, max_nodes: 8, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: true, agent_repairs: true, job_gap: 60, pools: [{min_nodes: 7, nodes: 7, max_nodes: 8, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 600, target: 0, fault: {kind: full-disk, lasts: 300}},
   {at: 640, target: 0, fault: {kind: xid, code: 119, fixed_by: repair-host}},
@@ -699,9 +684,6 @@ events: [
   {at: 2094, target: 30, fault: {kind: orphan, has_agent: false}},
   {at: 2098, target: 31, fault: {kind: orphan, has_agent: false}},
   {at: 2102, target: 32, fault: {kind: orphan, has_agent: false}},
-  {at: 2383, target: 0, command: {kind: raise-level}},
-  {at: 2383, target: 0, command: {kind: raise-level}},
-  {at: 2383, target: 0, command: {kind: raise-level}},
   {at: 2813, target: 18, fault: {kind: wrong-termination}},
   {at: 4764, target: 9, fault: {kind: orphan, has_agent: true}},
   {at: 5124, target: 9, fault: {kind: full-disk, lasts: 5400}},
@@ -714,14 +696,11 @@ events: [
   ]
 ---
 seed: 3025
-level: 1
+level: 4
 duration: 14400
-setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: scheduled, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 3, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}]}
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: scheduled, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 3, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}]}
 events: [
   {at: 779, target: 10, fault: {kind: xid, code: 79, fixed_by: reboot}},
-  {at: 781, target: 0, command: {kind: raise-level}},
-  {at: 781, target: 0, command: {kind: raise-level}},
-  {at: 781, target: 0, command: {kind: raise-level}},
   {at: 1505, target: 38, command: {kind: open-breaker, lasts: 4800}},
   {at: 1515, target: 38, fault: {kind: partition, lasts: 600}},
   {at: 1635, target: 38, command: {kind: open-breaker, lasts: 300}},
@@ -734,9 +713,9 @@ events: [
   ]
 ---
 seed: 3453
-level: 1
+level: 4
 duration: 14400
-setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 1, nodes: 4, max_nodes: 6, spares: 0, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 3, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: scheduled, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 1, nodes: 4, max_nodes: 6, spares: 0, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 3, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: scheduled, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 600, target: 0, fault: {kind: notice, notice: reboot, lead: 43200, withdrawn_after: null}},
   {at: 720, target: 0, fault: {kind: notice, notice: maintenance, lead: 1209600, withdrawn_after: null}},
@@ -748,9 +727,6 @@ events: [
   {at: 760, target: 0, fault: {kind: restart-errors, error: server-error, count: 2}},
   {at: 760, target: 0, fault: {kind: notice, notice: maintenance, lead: 6000, withdrawn_after: null}},
   {at: 903, target: 1, command: {kind: cancel-operation, lasts: 1200}},
-  {at: 949, target: 0, command: {kind: raise-level}},
-  {at: 949, target: 0, command: {kind: raise-level}},
-  {at: 949, target: 0, command: {kind: raise-level}},
   {at: 1620, target: 4, fault: {kind: wrong-termination}},
   {at: 4260, target: 30, fault: {kind: partition, lasts: 600}},
   {at: 4264, target: 31, fault: {kind: partition, lasts: 600}},
@@ -765,7 +741,7 @@ events: [
 seed: 3492
 level: 4
 duration: 14400
-setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 5, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 3, nodes: 3, max_nodes: 4, spares: 0, auto_replace: false, repairs: [reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}]}
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 5, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 3, nodes: 3, max_nodes: 4, spares: 0, auto_replace: false, repairs: [reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}]}
 events: [
   {at: 2006, target: 39, fault: {kind: notice, notice: reclaim, lead: 120, withdrawn_after: null}},
   {at: 2029, target: 39, command: {kind: cancel-operation, lasts: 300}},
@@ -804,7 +780,7 @@ events: [
 seed: 3515
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 4, nodes: 8, max_nodes: 9, spares: 0, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 4, nodes: 8, max_nodes: 9, spares: 0, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 600, target: 0, fault: {kind: vanish}},
   {at: 640, target: 0, fault: {kind: full-disk, lasts: 1800}},
@@ -819,7 +795,7 @@ events: [
 seed: 3519
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 2, nodes: 3, max_nodes: 4, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 2, nodes: 3, max_nodes: 4, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 0, target: 0, fault: {kind: jobs, count: 6}},
   {at: 0, target: 1, fault: {kind: jobs, count: 8}},
@@ -868,7 +844,7 @@ events: [
 seed: 3921
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}]}
 events: [
   {at: 600, target: 0, fault: {kind: launch-refusals, error: unauthorized, lasts: 2160}},
   {at: 1426, target: 23, command: {kind: drain, lasts: 1200, deadline: 3600}},
@@ -881,15 +857,12 @@ events: [
   ]
 ---
 seed: 3930
-level: 1
+level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 3, nodes: 6, max_nodes: 6, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 2, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 3, nodes: 6, max_nodes: 6, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 2, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 640, target: 0, fault: {kind: xid, code: 79, fixed_by: reboot}},
   {at: 803, target: 10, fault: {kind: scheduler-outage, lasts: 720}},
-  {at: 1028, target: 0, command: {kind: raise-level}},
-  {at: 1028, target: 0, command: {kind: raise-level}},
-  {at: 1028, target: 0, command: {kind: raise-level}},
   {at: 1640, target: 13, fault: {kind: failing-check, lasts: null, fixed_by: repair-host}},
   {at: 1650, target: 13, command: {kind: toggle-auto-replace}},
   {at: 2217, target: 11, fault: {kind: failing-check, lasts: 300, fixed_by: repair-host}},
@@ -904,7 +877,7 @@ events: [
 seed: 4067
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 15, nodes: 15, max_nodes: 15, spares: 0, auto_replace: false, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: 5400}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 15, nodes: 15, max_nodes: 15, spares: 0, auto_replace: false, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: 5400}]}
 events: [
   {at: 1053, target: 10, fault: {kind: bad-launches, defect: no-agent, count: 1}},
   {at: 1053, target: 10, fault: {kind: leader-change}},
@@ -938,7 +911,7 @@ events: [
 seed: 4197
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 1, nodes: 7, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 1, nodes: 7, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}]}
 events: [
   {at: 1732, target: 18, command: {kind: scale, by: -2}},
   {at: 1737, target: 18, fault: {kind: notice, notice: maintenance, lead: 3600, withdrawn_after: null}},
@@ -973,7 +946,7 @@ events: [
 seed: 4221
 level: 4
 duration: 14400
-setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: false, old_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 16, nodes: 16, max_nodes: 18, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 3, max_nodes: 6, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: false, blind_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 16, nodes: 16, max_nodes: 18, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 3, max_nodes: 6, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 1328, target: 34, fault: {kind: notice, notice: maintenance, lead: 1209600, withdrawn_after: null}},
   {at: 1816, target: 27, fault: {kind: dead-machine, fixed_by: reboot}},
@@ -1006,7 +979,7 @@ events: [
 seed: 4334
 level: 4
 duration: 14400
-setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 7, nodes: 14, max_nodes: 18, spares: 2, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 4, nodes: 4, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}]}
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 3600, pools: [{min_nodes: 7, nodes: 14, max_nodes: 18, spares: 2, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 4, nodes: 4, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}]}
 events: [
   {at: 747, target: 28, command: {kind: restore, age: 480}},
   {at: 787, target: 28, command: {kind: restore, age: 1140}},
@@ -1031,9 +1004,9 @@ events: [
   ]
 ---
 seed: 4337
-level: 1
+level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 10, nodes: 10, max_nodes: 12, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 4, nodes: 7, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 10, nodes: 10, max_nodes: 12, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 4, nodes: 7, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}]}
 events: [
   {at: 600, target: 0, fault: {kind: partition, lasts: 120}},
   {at: 604, target: 1, fault: {kind: partition, lasts: 120}},
@@ -1060,15 +1033,12 @@ events: [
   {at: 4035, target: 4, command: {kind: cancel-operation, lasts: 1200}},
   {at: 5865, target: 16, fault: {kind: bad-launches, defect: fails-preflight, count: 1}},
   {at: 5875, target: 16, fault: {kind: partition, lasts: 2400}},
-  {at: 5990, target: 0, command: {kind: raise-level}},
-  {at: 5990, target: 0, command: {kind: raise-level}},
-  {at: 5990, target: 0, command: {kind: raise-level}},
   ]
 ---
 seed: 4346
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 31, nodes: 31, max_nodes: 33, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 31, nodes: 31, max_nodes: 33, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 960, target: 0, fault: {kind: failing-check, lasts: 300, fixed_by: reboot}},
   {at: 1229, target: 31, fault: {kind: wrong-termination}},
@@ -1093,7 +1063,7 @@ events: [
 seed: 4424
 level: 4
 duration: 14400
-setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: scheduled, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: scheduled, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 3061, target: 2, fault: {kind: launch-refusals, error: rate-limited, lasts: 180}},
   {at: 3061, target: 2, command: {kind: set-spares, spares: 0}},
@@ -1111,7 +1081,7 @@ events: [
 seed: 4452
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 5, nodes: 5, max_nodes: 7, spares: 1, auto_replace: true, repairs: [reboot], preflight: misspelled, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 3, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}]}
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 5, nodes: 5, max_nodes: 7, spares: 1, auto_replace: true, repairs: [reboot], preflight: misspelled, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 3, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}]}
 events: [
   {at: 971, target: 10, command: {kind: scale, by: -2}},
   {at: 1975, target: 35, fault: {kind: dead-machine, fixed_by: replace}},
@@ -1142,7 +1112,7 @@ events: [
 seed: 4585
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 8, nodes: 16, max_nodes: 17, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 8, nodes: 16, max_nodes: 17, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 640, target: 0, fault: {kind: notice, notice: maintenance, lead: 1209600, withdrawn_after: null}},
   {at: 644, target: 1, fault: {kind: notice, notice: maintenance, lead: 1209600, withdrawn_after: null}},
@@ -1183,7 +1153,7 @@ events: [
 seed: 4830
 level: 4
 duration: 14400
-setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: false, agent_repairs: true, old_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 1, nodes: 10, max_nodes: 12, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: reactive, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}]}
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 1, nodes: 10, max_nodes: 12, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: reactive, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}]}
 events: [
   {at: 966, target: 14, fault: {kind: dead-machine, fixed_by: reboot}},
   {at: 1206, target: 12, fault: {kind: dead-agent, lasts: 1800}},
@@ -1206,7 +1176,7 @@ events: [
 seed: 187
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 8, spares: 2, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 4, max_nodes: 7, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 3600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 8, spares: 2, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 4, max_nodes: 7, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 0, target: 0, fault: {kind: jobs, count: 10}},
   {at: 0, target: 1, fault: {kind: jobs, count: 8}},
@@ -1242,7 +1212,7 @@ events: [
 seed: 1531
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 0, nodes: 5, max_nodes: 8, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}, {min_nodes: 1, nodes: 4, max_nodes: 5, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 3600, pools: [{min_nodes: 0, nodes: 5, max_nodes: 8, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}, {min_nodes: 1, nodes: 4, max_nodes: 5, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 0, target: 0, fault: {kind: jobs, count: 10}},
   {at: 0, target: 1, fault: {kind: jobs, count: 8}},
@@ -1260,7 +1230,7 @@ events: [
 seed: 1881
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 0, nodes: 10, max_nodes: 10, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: true, autoscaling: demand, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 25, zones: [0, 5, 30], falls_back: true}}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 3600, pools: [{min_nodes: 0, nodes: 10, max_nodes: 10, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: true, autoscaling: demand, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 25, zones: [0, 5, 30], falls_back: true}}
 events: [
   {at: 0, target: 0, fault: {kind: jobs, count: 20}},
   {at: 766, target: 37, fault: {kind: bad-launches, defect: is-rejected, count: 3}},
@@ -1291,7 +1261,7 @@ events: [
 seed: 2126
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 1, nodes: 8, max_nodes: 10, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], rack_size: 8}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, job_gap: 60, pools: [{min_nodes: 1, nodes: 8, max_nodes: 10, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], rack_size: 8}
 events: [
   {at: 0, target: 0, fault: {kind: jobs, count: 16}},
   {at: 898, target: 29, fault: {kind: jobs, count: 3}},
@@ -1318,7 +1288,7 @@ events: [
 seed: 2770
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 0, nodes: 4, max_nodes: 8, spares: 2, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 4, max_nodes: 8, spares: 2, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}]}
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 0, nodes: 4, max_nodes: 8, spares: 2, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 4, max_nodes: 8, spares: 2, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}]}
 events: [
   {at: 0, target: 0, fault: {kind: jobs, count: 8}},
   {at: 0, target: 1, fault: {kind: jobs, count: 8}},
@@ -1354,7 +1324,7 @@ events: [
 seed: 2981
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 3, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 25, zones: [0, 2, 3], falls_back: true}, rack_size: 4}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 3, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 25, zones: [0, 2, 3], falls_back: true}, rack_size: 4}
 events: [
   {at: 1496, target: 16, fault: {kind: dark-rack, lasts: 2400}},
   {at: 2285, target: 26, command: {kind: open-breaker, lasts: 1200}},
@@ -1370,7 +1340,7 @@ events: [
 seed: 3554
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: false, old_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 1, nodes: 9, max_nodes: 10, spares: 0, auto_replace: false, repairs: [reboot, repair-host], preflight: null, reserved: true, autoscaling: demand, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}], rack_size: 5}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: false, blind_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 1, nodes: 9, max_nodes: 10, spares: 0, auto_replace: false, repairs: [reboot, repair-host], preflight: null, reserved: true, autoscaling: demand, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}], rack_size: 5}
 events: [
   {at: 0, target: 0, fault: {kind: jobs, count: 18}},
   {at: 716, target: 35, fault: {kind: failing-check, lasts: 20, fixed_by: repair-host}},
@@ -1421,7 +1391,7 @@ events: [
 seed: 3588
 level: 4
 duration: 14400
-setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 1, nodes: 32, max_nodes: 36, spares: 2, auto_replace: true, repairs: [repair-host], preflight: null, reserved: true, autoscaling: scheduled, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 1, nodes: 32, max_nodes: 36, spares: 2, auto_replace: true, repairs: [repair-host], preflight: null, reserved: true, autoscaling: scheduled, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 1245, target: 32, command: {kind: pause, lasts: 300}},
   {at: 1605, target: 32, command: {kind: scale, by: -2}},
@@ -1443,7 +1413,7 @@ events: [
 seed: 4674
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 2, nodes: 12, max_nodes: 14, spares: 0, auto_replace: false, repairs: [reboot], preflight: misspelled, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 12, max_nodes: 14, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 2, nodes: 12, max_nodes: 14, spares: 0, auto_replace: false, repairs: [reboot], preflight: misspelled, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 12, max_nodes: 14, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}]}
 events: [
   {at: 0, target: 0, fault: {kind: jobs, count: 24}},
   {at: 0, target: 1, fault: {kind: jobs, count: 24}},
@@ -1476,7 +1446,7 @@ events: [
 seed: 5302
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: false, agent_repairs: false, old_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 1, nodes: 9, max_nodes: 11, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 7, nodes: 14, max_nodes: 16, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: false, agent_repairs: false, blind_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 1, nodes: 9, max_nodes: 11, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 7, nodes: 14, max_nodes: 16, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 950, target: 0, command: {kind: rollout, action: replace, max_unavailable: 1, max_surge: null, deadline: 300}},
   {at: 960, target: 0, fault: {kind: dead-agent, lasts: null}},
@@ -1487,32 +1457,26 @@ events: [
   ]
 ---
 seed: 5718
-level: 1
+level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 1, nodes: 6, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: 600}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 1, nodes: 6, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: 600}]}
 events: [
   {at: 610, target: 0, fault: {kind: notice, notice: reboot, lead: 1200, withdrawn_after: null}},
   {at: 1577, target: 8, fault: {kind: scheduler-outage, lasts: 660}},
-  {at: 1835, target: 0, command: {kind: raise-level}},
-  {at: 1835, target: 0, command: {kind: raise-level}},
-  {at: 1835, target: 0, command: {kind: raise-level}},
   {at: 3723, target: 6, fault: {kind: notice, notice: reboot, lead: 43200, withdrawn_after: 30}},
   {at: 4083, target: 6, fault: {kind: launch-refusals, error: server-error, lasts: 1440}},
   {at: 4153, target: 2, command: {kind: pause, lasts: 1200}},
   ]
 ---
 seed: 6083
-level: 1
+level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 1, nodes: 19, max_nodes: 21, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}], rack_size: 8}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 1, nodes: 19, max_nodes: 21, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}], rack_size: 8}
 events: [
   {at: 1358, target: 16, command: {kind: drain, lasts: 2700, deadline: null}},
   {at: 1358, target: 16, fault: {kind: notice, notice: reboot, lead: 3600, withdrawn_after: null}},
   {at: 1358, target: 16, command: {kind: drain, lasts: 2700, deadline: null}},
   {at: 1608, target: 34, command: {kind: restore, age: 1200}},
-  {at: 1762, target: 0, command: {kind: raise-level}},
-  {at: 1762, target: 0, command: {kind: raise-level}},
-  {at: 1762, target: 0, command: {kind: raise-level}},
   {at: 2013, target: 24, command: {kind: rollout, action: reset-gpu, max_unavailable: 1, max_surge: null, deadline: 300}},
   {at: 2193, target: 24, fault: {kind: notice, notice: reclaim, lead: 120, withdrawn_after: null}},
   {at: 2193, target: 24, command: {kind: scale, by: -3}},
@@ -1523,7 +1487,7 @@ events: [
 seed: 6725
 level: 4
 duration: 14400
-setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 1, nodes: 7, max_nodes: 11, spares: 2, auto_replace: true, repairs: [repair-host], preflight: burn-in, reserved: true, autoscaling: null, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: 600}], site: {boot_minutes: 5, zones: [0, 4, 27], falls_back: true}, rack_size: 5}
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 1, nodes: 7, max_nodes: 11, spares: 2, auto_replace: true, repairs: [repair-host], preflight: burn-in, reserved: true, autoscaling: null, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: 600}], site: {boot_minutes: 5, zones: [0, 4, 27], falls_back: true}, rack_size: 5}
 events: [
   {at: 1167, target: 10, command: {kind: rollout, action: flawed-upgrade, max_unavailable: 1, max_surge: null, deadline: null}},
   {at: 1337, target: 10, command: {kind: open-breaker, lasts: 300}},
@@ -1542,7 +1506,7 @@ events: [
 seed: 6771
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 7, spares: 1, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: true, drain_deadline: 5400}, {min_nodes: 1, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 7, spares: 1, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: true, drain_deadline: 5400}, {min_nodes: 1, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 610, target: 0, fault: {kind: notice, notice: reboot, lead: 1209600, withdrawn_after: null}},
   {at: 614, target: 1, fault: {kind: notice, notice: reboot, lead: 1209600, withdrawn_after: null}},
@@ -1566,7 +1530,7 @@ events: [
 seed: 7200
 level: 4
 duration: 14400
-setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 1, nodes: 7, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 1, nodes: 7, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 920, target: 7, command: {kind: drain, lasts: 1200, deadline: null}},
   {at: 920, target: 7, command: {kind: scheduler-cordon, lasts: 1200, work: null}},
@@ -1593,7 +1557,7 @@ events: [
 seed: 7390
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 2, nodes: 23, max_nodes: 23, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 3600, pools: [{min_nodes: 2, nodes: 23, max_nodes: 23, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 0, target: 0, fault: {kind: jobs, count: 46}},
   {at: 728, target: 15, command: {kind: drain, lasts: 300, deadline: null}},
@@ -1625,7 +1589,7 @@ events: [
 seed: 7707
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 2, nodes: 4, max_nodes: 4, spares: 0, auto_replace: false, repairs: [reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 9, nodes: 9, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: misspelled, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, job_gap: 60, pools: [{min_nodes: 2, nodes: 4, max_nodes: 4, spares: 0, auto_replace: false, repairs: [reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 9, nodes: 9, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: misspelled, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 720, target: 0, fault: {kind: failing-check, lasts: 20, fixed_by: repair-host}},
   {at: 1382, target: 39, fault: {kind: notice, notice: reclaim, lead: 120, withdrawn_after: null}},
@@ -1655,7 +1619,7 @@ events: [
 seed: 7808
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 1, nodes: 6, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, blind_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 1, nodes: 6, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
 events: [
   {at: 835, target: 15, fault: {kind: notice, notice: reclaim, lead: 120, withdrawn_after: null}},
   {at: 875, target: 15, fault: {kind: bad-launches, defect: fails-preflight, count: 2}},
@@ -1687,7 +1651,7 @@ events: [
 seed: 7981
 level: 4
 duration: 14400
-setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 1, nodes: 6, max_nodes: 8, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: 600}], site: {boot_minutes: 16, zones: [0, 3, 3], falls_back: false}}
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 60, pools: [{min_nodes: 1, nodes: 6, max_nodes: 8, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: 600}], site: {boot_minutes: 16, zones: [0, 3, 3], falls_back: false}}
 events: [
   {at: 1425, target: 35, command: {kind: uncordon}},
   {at: 1743, target: 13, command: {kind: cordon, lasts: 2700, work: driver-upgrade}},
@@ -1704,7 +1668,7 @@ events: [
 seed: 8271
 level: 4
 duration: 14400
-setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 3, nodes: 5, max_nodes: 7, spares: 2, auto_replace: true, repairs: [], preflight: misspelled, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}]}
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, job_gap: 600, pools: [{min_nodes: 3, nodes: 5, max_nodes: 7, spares: 2, auto_replace: true, repairs: [], preflight: misspelled, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}]}
 events: [
   {at: 640, target: 0, command: {kind: set-spares, spares: 2}},
   {at: 650, target: 0, fault: {kind: xid, code: 119, fixed_by: reset-gpu}},
@@ -1727,7 +1691,7 @@ events: [
 seed: 8687
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 5, nodes: 10, max_nodes: 12, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], rack_size: 5}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 5, nodes: 10, max_nodes: 12, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], rack_size: 5}
 events: [
   {at: 610, target: 0, command: {kind: uncordon}},
   {at: 1440, target: 11, fault: {kind: notice, notice: maintenance, lead: 3600, withdrawn_after: null}},
@@ -1751,7 +1715,7 @@ events: [
 seed: 8847
 level: 4
 duration: 14400
-setup: {workloads: webhook, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 2, nodes: 3, max_nodes: 5, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: webhook, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 2, nodes: 3, max_nodes: 5, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 795, target: 20, command: {kind: drain, lasts: 300, deadline: null}},
   {at: 1525, target: 21, command: {kind: rollout, action: replace, max_unavailable: 1, max_surge: 1, deadline: 300}},
@@ -1780,7 +1744,7 @@ events: [
 seed: 8909
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 2, nodes: 5, max_nodes: 6, spares: 1, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 0, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: true, autoscaling: demand, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 600}], site: {boot_minutes: 25, zones: [2, 5, 5], falls_back: false}, rack_size: 5}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 2, nodes: 5, max_nodes: 6, spares: 1, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 0, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: true, autoscaling: demand, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 600}], site: {boot_minutes: 25, zones: [2, 5, 5], falls_back: false}, rack_size: 5}
 events: [
   {at: 0, target: 0, fault: {kind: jobs, count: 10}},
   {at: 0, target: 1, fault: {kind: jobs, count: 8}},
@@ -1818,7 +1782,7 @@ events: [
 seed: 9202
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 2, nodes: 3, max_nodes: 4, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 2, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 60, pools: [{min_nodes: 2, nodes: 3, max_nodes: 4, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 2, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 610, target: 0, fault: {kind: xid, code: 119, fixed_by: reset-gpu}},
   {at: 620, target: 0, fault: {kind: partition, lasts: 120}},
@@ -1843,7 +1807,7 @@ events: [
 seed: 9406
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 0, nodes: 3, max_nodes: 4, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 4, max_nodes: 5, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 0, nodes: 3, max_nodes: 4, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 4, max_nodes: 5, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 0, target: 0, fault: {kind: jobs, count: 6}},
   {at: 0, target: 1, fault: {kind: jobs, count: 8}},
@@ -1874,7 +1838,7 @@ events: [
 seed: 9616
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 1, nodes: 10, max_nodes: 12, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 60, pools: [{min_nodes: 1, nodes: 10, max_nodes: 12, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 0, target: 0, fault: {kind: jobs, count: 20}},
   {at: 1257, target: 0, fault: {kind: restart-errors, error: rate-limited, count: 1}},
@@ -1910,7 +1874,7 @@ events: [
 seed: 89
 level: 4
 duration: 14400
-setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 8, nodes: 8, max_nodes: 10, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 25, zones: [2, 4, 4], falls_back: false}, rack_size: 4}
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 8, nodes: 8, max_nodes: 10, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 25, zones: [2, 4, 4], falls_back: false}, rack_size: 4}
 events: [
   {at: 1320, target: 0, fault: {kind: bad-launches, defect: fails-preflight, count: 2}},
   {at: 2460, target: 0, command: {kind: terminate, deadline: 300}},
@@ -1919,7 +1883,7 @@ events: [
 seed: 225
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: false, old_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 15, nodes: 15, max_nodes: 16, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}, {min_nodes: 1, nodes: 16, max_nodes: 18, spares: 0, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 25, zones: [2, 16, 16], falls_back: false}}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: false, blind_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 15, nodes: 15, max_nodes: 16, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}, {min_nodes: 1, nodes: 16, max_nodes: 18, spares: 0, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 25, zones: [2, 16, 16], falls_back: false}}
 events: [
   {at: 1556, target: 36, fault: {kind: dead-agent, lasts: 1800}},
   {at: 2220, target: 0, fault: {kind: stray-job, lasts: 4800, listed_after: 120}},
@@ -1928,7 +1892,7 @@ events: [
 seed: 513
 level: 4
 duration: 14400
-setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 5, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 1, nodes: 3, max_nodes: 3, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 25, zones: [0, 4, 4], falls_back: true}}
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, job_gap: 60, pools: [{min_nodes: 5, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 1, nodes: 3, max_nodes: 3, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 25, zones: [0, 4, 4], falls_back: true}}
 events: [
   {at: 1419, target: 16, command: {kind: retry-operation}},
   {at: 2367, target: 18, fault: {kind: notice, notice: reclaim, lead: 120, withdrawn_after: null}},
@@ -1939,7 +1903,7 @@ events: [
 seed: 707
 level: 4
 duration: 14400
-setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 1, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}, {min_nodes: 1, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 3600, pools: [{min_nodes: 1, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}, {min_nodes: 1, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
 events: [
   {at: 4989, target: 25, command: {kind: restore, age: 900}},
   {at: 5588, target: 4, fault: {kind: xid, code: 79, fixed_by: reboot}},
@@ -1951,7 +1915,7 @@ events: [
 seed: 747
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 2, nodes: 10, max_nodes: 12, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 2, nodes: 10, max_nodes: 12, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 0, target: 0, fault: {kind: jobs, count: 20}},
   {at: 2173, target: 20, fault: {kind: xid, code: 54, fixed_by: repair-host}},
@@ -1962,7 +1926,7 @@ events: [
 seed: 1104
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 2, nodes: 5, max_nodes: 6, spares: 1, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 2, nodes: 5, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: 5400}]}
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 2, nodes: 5, max_nodes: 6, spares: 1, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 2, nodes: 5, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: 5400}]}
 events: [
   {at: 0, target: 0, fault: {kind: jobs, count: 10}},
   {at: 0, target: 1, fault: {kind: jobs, count: 10}},
@@ -1973,9 +1937,9 @@ events: [
   ]
 ---
 seed: 1236
-level: 1
+level: 4
 duration: 14400
-setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 4, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 5, max_nodes: 7, spares: 0, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 60, pools: [{min_nodes: 4, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 5, max_nodes: 7, spares: 0, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 1549, target: 6, fault: {kind: notice, notice: reclaim, lead: 120, withdrawn_after: null}},
   {at: 1589, target: 6, command: {kind: pause, lasts: 4800}},
@@ -1986,15 +1950,12 @@ events: [
   {at: 6518, target: 37, command: {kind: rollout, action: replace, max_unavailable: 2, max_surge: null, deadline: 300}},
   {at: 6698, target: 37, fault: {kind: orphan, has_agent: true}},
   {at: 7058, target: 37, fault: {kind: notice, notice: reboot, lead: 43200, withdrawn_after: null}},
-  {at: 7848, target: 0, command: {kind: raise-level}},
-  {at: 7848, target: 0, command: {kind: raise-level}},
-  {at: 7848, target: 0, command: {kind: raise-level}},
   ]
 ---
 seed: 2707
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 1, nodes: 10, max_nodes: 14, spares: 2, auto_replace: true, repairs: [reboot, repair-host], preflight: burn-in, reserved: true, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 1, nodes: 10, max_nodes: 14, spares: 2, auto_replace: true, repairs: [reboot, repair-host], preflight: burn-in, reserved: true, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 0, target: 0, fault: {kind: jobs, count: 20}},
   {at: 1874, target: 2, fault: {kind: failing-check, lasts: 300, fixed_by: repair-host}},
@@ -2006,7 +1967,7 @@ events: [
 seed: 2858
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 4, nodes: 8, max_nodes: 10, spares: 0, auto_replace: false, repairs: [repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, job_gap: 60, pools: [{min_nodes: 4, nodes: 8, max_nodes: 10, spares: 0, auto_replace: false, repairs: [repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
 events: [
   {at: 1571, target: 3, command: {kind: rollout, action: replace, max_unavailable: 1, max_surge: 0, deadline: null}},
   {at: 1743, target: 1, fault: {kind: dead-machine, fixed_by: reboot}},
@@ -2020,7 +1981,7 @@ events: [
 seed: 4092
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 1, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}]}
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: false, job_gap: 3600, pools: [{min_nodes: 1, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}]}
 events: [
   {at: 2062, target: 14, fault: {kind: stray-job, lasts: null, listed_after: null}},
   {at: 5080, target: 1, fault: {kind: notice, notice: reclaim, lead: 120, withdrawn_after: null}},
@@ -2028,21 +1989,18 @@ events: [
   ]
 ---
 seed: 4196
-level: 1
+level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 6, nodes: 6, max_nodes: 6, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}], rack_size: 4}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, job_gap: 60, pools: [{min_nodes: 6, nodes: 6, max_nodes: 6, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}], rack_size: 4}
 events: [
   {at: 4636, target: 24, fault: {kind: dead-machine, fixed_by: reboot}},
   {at: 4996, target: 24, fault: {kind: xid, code: 119, fixed_by: reboot}},
-  {at: 5518, target: 0, command: {kind: raise-level}},
-  {at: 5518, target: 0, command: {kind: raise-level}},
-  {at: 5518, target: 0, command: {kind: raise-level}},
   ]
 ---
 seed: 4526
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 3, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: true, drain_deadline: null}], rack_size: 8}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 3, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: true, drain_deadline: null}], rack_size: 8}
 events: [
   {at: 3627, target: 11, fault: {kind: notice, notice: maintenance, lead: 6000, withdrawn_after: null}},
   {at: 4168, target: 18, fault: {kind: notice, notice: maintenance, lead: 6000, withdrawn_after: null}},
@@ -2052,7 +2010,7 @@ events: [
 seed: 11
 level: 4
 duration: 14400
-setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: false, old_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 3, nodes: 6, max_nodes: 8, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: false, blind_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 3, nodes: 6, max_nodes: 8, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
 events: [
   {at: 3307, target: 25, fault: {kind: leader-change}},
   {at: 5609, target: 16, command: {kind: scale, by: -3}},
@@ -2062,7 +2020,7 @@ events: [
 seed: 17
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 3, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: reactive, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 5, max_nodes: 9, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [0, 6, 36], falls_back: false}, rack_size: 4}
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 3, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: reactive, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 5, max_nodes: 9, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [0, 6, 36], falls_back: false}, rack_size: 4}
 events: [
   {at: 3428, target: 31, fault: {kind: xid, code: 79, fixed_by: reboot}},
   ]
@@ -2070,7 +2028,7 @@ events: [
 seed: 24
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 8, nodes: 8, max_nodes: 12, spares: 2, auto_replace: true, repairs: [repair-host], preflight: burn-in, reserved: true, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 8, nodes: 8, max_nodes: 12, spares: 2, auto_replace: true, repairs: [repair-host], preflight: burn-in, reserved: true, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 1382, target: 2, fault: {kind: notice, notice: reboot, lead: 3600, withdrawn_after: null}},
   {at: 1390, target: 4, fault: {kind: notice, notice: reboot, lead: 3600, withdrawn_after: null}},
@@ -2085,7 +2043,7 @@ events: [
 seed: 32
 level: 4
 duration: 14400
-setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 14, nodes: 27, max_nodes: 31, spares: 2, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], rack_size: 8}
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: false, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 14, nodes: 27, max_nodes: 31, spares: 2, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], rack_size: 8}
 events: [
   {at: 1524, target: 18, command: {kind: terminate, deadline: 300}},
   ]
@@ -2093,14 +2051,14 @@ events: [
 seed: 42
 level: 4
 duration: 14400
-setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 3, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 5, max_nodes: 7, spares: 2, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, job_gap: 3600, pools: [{min_nodes: 3, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 5, max_nodes: 7, spares: 2, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
   ]
 ---
 seed: 43
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: true, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 1, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 1, nodes: 5, max_nodes: 6, spares: 0, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: true, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 1, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 1, nodes: 5, max_nodes: 6, spares: 0, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 1377, target: 5, fault: {kind: orphan, has_agent: true}},
   ]
@@ -2108,26 +2066,23 @@ events: [
 seed: 58
 level: 4
 duration: 14400
-setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 5, nodes: 5, max_nodes: 7, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: scheduled, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 3600, pools: [{min_nodes: 5, nodes: 5, max_nodes: 7, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: scheduled, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 1195, target: 10, command: {kind: terminate, deadline: 3600}},
   ]
 ---
 seed: 7
-level: 1
+level: 4
 duration: 14400
-setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 1, nodes: 8, max_nodes: 11, spares: 2, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: true, drain_deadline: 600}]}
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 1, nodes: 8, max_nodes: 11, spares: 2, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: true, drain_deadline: 600}]}
 events: [
-  {at: 611, target: 0, command: {kind: raise-level}},
-  {at: 611, target: 0, command: {kind: raise-level}},
-  {at: 611, target: 0, command: {kind: raise-level}},
   {at: 3481, target: 34, fault: {kind: partition, lasts: 2400}},
   ]
 ---
 seed: 194
 level: 4
 duration: 7500
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 1, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], reserved: false, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 300, external: {mode: repair, replace: label, selects: false}}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 1, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], reserved: false, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 300, external: {mode: repair, replace: label, selects: false}}]}
 events: [
   {at: 400, target: 0, fault: {kind: xid, code: 48, fixed_by: reboot}},
   {at: 405, target: 0, fault: {kind: dead-agent}},
@@ -2136,7 +2091,7 @@ events: [
 seed: 124
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 1, nodes: 4, max_nodes: 7, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 4, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: true, drain_deadline: 600}], site: {boot_minutes: 5, zones: [2, 0], falls_back: false}}
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 1, nodes: 4, max_nodes: 7, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 4, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: true, drain_deadline: 600}], site: {boot_minutes: 5, zones: [2, 0], falls_back: false}}
 events: [
   {at: 3743, target: 18, fault: {kind: jobs, count: 4}},
   {at: 3772, target: 0, fault: {kind: gang, nodes: 3, lasts: 57600, returns_every: null}},
@@ -2145,7 +2100,7 @@ events: [
 seed: 431
 level: 4
 duration: 14400
-setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 5, nodes: 9, max_nodes: 11, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 5, nodes: 9, max_nodes: 11, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
 events: [
   {at: 600, target: 39, command: {kind: rollout, action: reset-gpu, max_unavailable: 4, max_surge: null, deadline: null}},
   ]
@@ -2153,7 +2108,7 @@ events: [
 seed: 463
 level: 4
 duration: 14400
-setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 8, nodes: 8, max_nodes: 10, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: cordon, replace: manual, selects: false}}, {min_nodes: 4, nodes: 4, max_nodes: 4, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: manual, selects: false}}]}
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, job_gap: 3600, pools: [{min_nodes: 8, nodes: 8, max_nodes: 10, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: cordon, replace: manual, selects: false}}, {min_nodes: 4, nodes: 4, max_nodes: 4, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: manual, selects: false}}]}
 events: [
   {at: 5723, target: 17, fault: {kind: notice, notice: maintenance, lead: 3600, withdrawn_after: null}},
   {at: 5763, target: 17, fault: {kind: dead-machine, fixed_by: reboot}},
@@ -2162,7 +2117,7 @@ events: [
 seed: 246
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 4, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: observe, replace: karpenter, selects: false}}, {min_nodes: 1, nodes: 16, max_nodes: 17, spares: 0, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 4, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: observe, replace: karpenter, selects: false}}, {min_nodes: 1, nodes: 16, max_nodes: 17, spares: 0, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 1423, target: 39, fault: {kind: owner-scales, by: -3, announces: false}},
   {at: 1433, target: 39, fault: {kind: orphan, has_agent: true}},
@@ -2172,7 +2127,7 @@ events: [
 seed: 586
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 0, nodes: 9, max_nodes: 11, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}], site: {boot_minutes: 5, zones: [1, 2], falls_back: false}}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 3600, pools: [{min_nodes: 0, nodes: 9, max_nodes: 11, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}], site: {boot_minutes: 5, zones: [1, 2], falls_back: false}}
 events: [
   {at: 4031, target: 0, fault: {kind: gang, nodes: 6, lasts: 57600, returns_every: null}},
   {at: 4168, target: 23, fault: {kind: bad-launches, defect: is-rejected, count: 2}},
@@ -2186,27 +2141,24 @@ events: [
 seed: 1099
 level: 4
 duration: 36000
-setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 1, nodes: 8, max_nodes: 10, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: manual, selects: false}}]}
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: false, agent_repairs: true, job_gap: 60, pools: [{min_nodes: 1, nodes: 8, max_nodes: 10, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: manual, selects: false}}]}
 events: [
   {at: 10894, target: 18, fault: {kind: owner-scales, by: -3, announces: true}},
   {at: 28312, target: 0, command: {kind: rollout, action: replace, max_unavailable: 1, max_surge: 0, deadline: null}},
   ]
 ---
 seed: 1293
-level: 1
+level: 4
 duration: 14400
-setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 4, nodes: 7, max_nodes: 11, spares: 2, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: true, drain_deadline: 600}]}
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 4, nodes: 7, max_nodes: 11, spares: 2, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: true, drain_deadline: 600}]}
 events: [
   {at: 2567, target: 30, command: {kind: repair, action: reset-gpu}},
-  {at: 3643, target: 0, command: {kind: raise-level}},
-  {at: 3643, target: 0, command: {kind: raise-level}},
-  {at: 3643, target: 0, command: {kind: raise-level}},
   ]
 ---
 seed: 1488
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 1, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: misspelled, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 5, max_nodes: 5, spares: 0, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [1, 12], falls_back: false}}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 1, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: misspelled, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 5, max_nodes: 5, spares: 0, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [1, 12], falls_back: false}}
 events: [
   {at: 1090, target: 23, command: {kind: cancel-operation, lasts: 300}},
   {at: 2240, target: 0, fault: {kind: gang, nodes: 2, lasts: 57600, returns_every: null}},
@@ -2216,7 +2168,7 @@ events: [
 seed: 95228313
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 0, nodes: 5, max_nodes: 7, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 25, zones: [0, 2, 3], falls_back: false}}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 0, nodes: 5, max_nodes: 7, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 25, zones: [0, 2, 3], falls_back: false}}
 events: [
   {at: 668, target: 10, fault: {kind: bad-launches, defect: never-joins, count: 2}},
   {at: 2285, target: 24, command: {kind: pause, lasts: 1200}},
@@ -2226,7 +2178,7 @@ events: [
 seed: 95228368
 level: 4
 duration: 14400
-setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 9, nodes: 9, max_nodes: 10, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 9, nodes: 9, max_nodes: 10, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 7015, target: 26, fault: {kind: failing-check, lasts: 300, fixed_by: reboot}},
   {at: 7119, target: 27, fault: {kind: endless-job}},
@@ -2238,7 +2190,7 @@ events: [
 seed: 1917
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 0, nodes: 7, max_nodes: 9, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 2, zones: [2, 12], falls_back: false, single_zone: true}}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 0, nodes: 7, max_nodes: 9, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 2, zones: [2, 12], falls_back: false, single_zone: true}}
 events: [
   {at: 738, target: 2, fault: {kind: failing-check, lasts: null, fixed_by: reboot}},
   {at: 930, target: 0, fault: {kind: jobs, count: 3}},
@@ -2258,7 +2210,7 @@ events: [
 seed: 6915522
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 8, spares: 1, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 2, nodes: 13, max_nodes: 13, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: false, job_gap: 600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 8, spares: 1, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 2, nodes: 13, max_nodes: 13, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 1279, target: 35, fault: {kind: bad-launches, defect: never-joins, count: 3}},
   {at: 1279, target: 35, fault: {kind: jobs, count: 3}},
@@ -2269,7 +2221,7 @@ events: [
 seed: 6915582
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 0, nodes: 11, max_nodes: 13, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 16, zones: [2, 0], falls_back: false, single_zone: true}}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 3600, pools: [{min_nodes: 0, nodes: 11, max_nodes: 13, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 16, zones: [2, 0], falls_back: false, single_zone: true}}
 events: [
   {at: 2452, target: 0, fault: {kind: jobs, count: 2}},
   {at: 3245, target: 5, fault: {kind: scheduler-outage, lasts: 660}},
@@ -2279,21 +2231,18 @@ events: [
   ]
 ---
 seed: 6915825
-level: 1
+level: 4
 duration: 14400
-setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 16, nodes: 31, max_nodes: 33, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 16, nodes: 31, max_nodes: 33, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 640, target: 0, fault: {kind: xid, code: 48, fixed_by: reset-gpu}},
   {at: 1475, target: 0, command: {kind: terminate, deadline: 5400}},
-  {at: 6324, target: 0, command: {kind: raise-level}},
-  {at: 6324, target: 0, command: {kind: raise-level}},
-  {at: 6324, target: 0, command: {kind: raise-level}},
   ]
 ---
 seed: 81313919
 level: 4
 duration: 14400
-setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 2, nodes: 3, max_nodes: 7, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 5, nodes: 5, max_nodes: 8, spares: 1, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 2, nodes: 3, max_nodes: 7, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 5, nodes: 5, max_nodes: 8, spares: 1, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
 events: [
   {at: 718, target: 2, command: {kind: rollout, action: upgrade, max_unavailable: 1, max_surge: null, deadline: null}},
   {at: 720, target: 0, fault: {kind: xid, code: 54, fixed_by: repair-host}},
@@ -2301,22 +2250,19 @@ events: [
   ]
 ---
 seed: 81313998
-level: 1
+level: 4
 duration: 14400
-setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 5, max_nodes: 7, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}]}
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 5, max_nodes: 7, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}]}
 events: [
   {at: 788, target: 22, command: {kind: observe, lasts: 4800}},
   {at: 1061, target: 35, fault: {kind: xid, code: 54, fixed_by: repair-host}},
   {at: 2715, target: 11, command: {kind: terminate, deadline: 5400}},
-  {at: 2871, target: 0, command: {kind: raise-level}},
-  {at: 2871, target: 0, command: {kind: raise-level}},
-  {at: 2871, target: 0, command: {kind: raise-level}},
   ]
 ---
 seed: 0
 level: 4
 duration: 5715
-setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 0, scripted_jobs: true, pools: [{min_nodes: 0, nodes: 1, max_nodes: 2, spares: 0, auto_replace: true, repairs: [reboot], reserved: false, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}]}
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 0, scripted_jobs: true, pools: [{min_nodes: 0, nodes: 1, max_nodes: 2, spares: 0, auto_replace: true, repairs: [reboot], reserved: false, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}]}
 events: [
   {at: 300, target: 0, command: {kind: scale, by: -1}},
   {at: 315, target: 0, fault: {kind: dead-agent, lasts: 45}},
@@ -2324,36 +2270,30 @@ events: [
   ]
 ---
 seed: 64837831
-level: 1
+level: 4
 duration: 14400
-setup: {workloads: absent, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 1, nodes: 7, max_nodes: 11, spares: 2, auto_replace: true, repairs: [repair-host], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 7, max_nodes: 9, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: absent, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 60, pools: [{min_nodes: 1, nodes: 7, max_nodes: 11, spares: 2, auto_replace: true, repairs: [repair-host], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 7, max_nodes: 9, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 640, target: 0, command: {kind: repair, action: reset-gpu}},
   {at: 640, target: 0, command: {kind: open-breaker, lasts: 2700}},
   {at: 678, target: 0, command: {kind: retry-operation}},
   {at: 999, target: 14, fault: {kind: notice, notice: reboot, lead: 3600, withdrawn_after: null}},
   {at: 1000, target: 0, command: {kind: terminate, deadline: 5400}},
-  {at: 1015, target: 0, command: {kind: raise-level}},
-  {at: 1015, target: 0, command: {kind: raise-level}},
-  {at: 1015, target: 0, command: {kind: raise-level}},
   ]
 ---
 seed: 129601821
-level: 1
+level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 3, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: reactive, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 3, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: reactive, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 1243, target: 5, fault: {kind: notice, notice: reboot, lead: 6000, withdrawn_after: 180}},
   {at: 1363, target: 5, command: {kind: scheduler-cordon, lasts: 4800, work: driver-upgrade}},
-  {at: 2353, target: 0, command: {kind: raise-level}},
-  {at: 2353, target: 0, command: {kind: raise-level}},
-  {at: 2353, target: 0, command: {kind: raise-level}},
   ]
 ---
 seed: 129601803
 level: 4
 duration: 14400
-setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 5, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: manual, selects: false}}, {min_nodes: 4, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}]}
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, job_gap: 60, pools: [{min_nodes: 5, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: manual, selects: false}}, {min_nodes: 4, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}]}
 events: [
   {at: 2580, target: 31, fault: {kind: owner-scales, by: 1, announces: false}},
   {at: 2590, target: 31, fault: {kind: notice, notice: reboot, lead: 6000, withdrawn_after: null}},
@@ -2363,7 +2303,7 @@ events: [
 seed: 129602089
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 1, nodes: 10, max_nodes: 11, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: manual, selects: false}}, {min_nodes: 2, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot, repair-host], preflight: burn-in, reserved: true, autoscaling: reactive, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}], site: {boot_minutes: 5, zones: [0, 7, 42], falls_back: true}}
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: false, blind_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 1, nodes: 10, max_nodes: 11, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: manual, selects: false}}, {min_nodes: 2, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot, repair-host], preflight: burn-in, reserved: true, autoscaling: reactive, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}], site: {boot_minutes: 5, zones: [0, 7, 42], falls_back: true}}
 events: [
   {at: 4074, target: 18, fault: {kind: xid, code: 119, fixed_by: repair-host}},
   {at: 4434, target: 18, fault: {kind: notice, notice: reboot, lead: 6000, withdrawn_after: null}},
@@ -2372,7 +2312,7 @@ events: [
 seed: 129602143
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 4, nodes: 7, max_nodes: 9, spares: 0, auto_replace: false, repairs: [], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 4, nodes: 7, max_nodes: 9, spares: 0, auto_replace: false, repairs: [], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}]}
 events: [
   {at: 3158, target: 11, command: {kind: set-spares, spares: 1}},
   {at: 3342, target: 12, command: {kind: rollout, action: replace, max_unavailable: 4, max_surge: null, deadline: null}},
@@ -2383,7 +2323,7 @@ events: [
 seed: 200261
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 2, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}, {min_nodes: 2, nodes: 5, max_nodes: 9, spares: 2, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 25, zones: [2, 5, 33], falls_back: false}, rack_size: 5}
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: false, agent_repairs: true, job_gap: 60, pools: [{min_nodes: 2, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}, {min_nodes: 2, nodes: 5, max_nodes: 9, spares: 2, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 25, zones: [2, 5, 33], falls_back: false}, rack_size: 5}
 events: [
   {at: 2526, target: 5, command: {kind: rollout, action: flawed-upgrade, max_unavailable: 4, max_surge: null, deadline: 300}},
   {at: 2706, target: 5, command: {kind: toggle-auto-replace}},
@@ -2391,21 +2331,18 @@ events: [
   ]
 ---
 seed: 200412
-level: 1
+level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 10, nodes: 10, max_nodes: 13, spares: 1, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 60, pools: [{min_nodes: 10, nodes: 10, max_nodes: 13, spares: 1, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 2459, target: 20, command: {kind: drain, lasts: 2700, deadline: 3600}},
   {at: 2819, target: 20, command: {kind: drain, lasts: 4800, deadline: null}},
-  {at: 5510, target: 0, command: {kind: raise-level}},
-  {at: 5510, target: 0, command: {kind: raise-level}},
-  {at: 5510, target: 0, command: {kind: raise-level}},
   ]
 ---
 seed: 200423
 level: 4
 duration: 57600
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 0, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}], site: {boot_minutes: 2, zones: [2, 2], falls_back: false}, rack_size: 5}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 0, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}], site: {boot_minutes: 2, zones: [2, 2], falls_back: false}, rack_size: 5}
 events: [
   {at: 1688, target: 1, fault: {kind: gang, nodes: 3, lasts: 57600, returns_every: null}},
   {at: 1694, target: 0, fault: {kind: jobs, count: 3}},
@@ -2419,7 +2356,7 @@ events: [
 seed: 200796
 level: 4
 duration: 14400
-setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 1, nodes: 10, max_nodes: 11, spares: 0, auto_replace: true, repairs: [reboot, repair-host], preflight: burn-in, reserved: false, autoscaling: scheduled, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 1, nodes: 10, max_nodes: 11, spares: 0, auto_replace: true, repairs: [reboot, repair-host], preflight: burn-in, reserved: false, autoscaling: scheduled, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 1212, target: 26, fault: {kind: failing-check, lasts: 300, fixed_by: reboot}},
   {at: 1389, target: 26, command: {kind: uncordon}},
@@ -2429,7 +2366,7 @@ events: [
 seed: 200933
 level: 4
 duration: 14400
-setup: {workloads: absent, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 4, nodes: 8, max_nodes: 10, spares: 2, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null, external: {mode: cordon, replace: manual, selects: false}}, {min_nodes: 8, nodes: 8, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}], site: {boot_minutes: 25, zones: [0, 9, 9], falls_back: true}, rack_size: 8}
+setup: {workloads: absent, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 4, nodes: 8, max_nodes: 10, spares: 2, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null, external: {mode: cordon, replace: manual, selects: false}}, {min_nodes: 8, nodes: 8, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}], site: {boot_minutes: 25, zones: [0, 9, 9], falls_back: true}, rack_size: 8}
 events: [
   {at: 2710, target: 5, fault: {kind: orphan, has_agent: true}},
   {at: 4118, target: 18, fault: {kind: dark-rack, lasts: 4800}},
@@ -2438,7 +2375,7 @@ events: [
 seed: 201394
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 15, nodes: 15, max_nodes: 16, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: label, selects: false}}, {min_nodes: 1, nodes: 16, max_nodes: 18, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 15, nodes: 15, max_nodes: 16, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: label, selects: false}}, {min_nodes: 1, nodes: 16, max_nodes: 18, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 4453, target: 37, fault: {kind: failing-check, lasts: 300, fixed_by: repair-host}},
   {at: 4513, target: 37, fault: {kind: stray-job, lasts: 4800, listed_after: 120}},
@@ -2447,7 +2384,7 @@ events: [
 seed: 201429
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 3, nodes: 6, max_nodes: 6, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400, external: {mode: cordon, replace: label, selects: true}}], site: {boot_minutes: 16, zones: [0, 3, 3], falls_back: false}}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, job_gap: 60, pools: [{min_nodes: 3, nodes: 6, max_nodes: 6, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400, external: {mode: cordon, replace: label, selects: true}}], site: {boot_minutes: 16, zones: [0, 3, 3], falls_back: false}}
 events: [
   {at: 832, target: 19, fault: {kind: scheduler-outage, lasts: 960}},
   {at: 1342, target: 19, fault: {kind: owner-scales, by: -1, announces: false}},
@@ -2456,7 +2393,7 @@ events: [
 seed: 201444
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 0, nodes: 4, max_nodes: 6, spares: 2, auto_replace: true, repairs: [reboot, repair-host], preflight: null, reserved: true, autoscaling: demand, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 4, max_nodes: 4, spares: 0, auto_replace: false, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 0, nodes: 4, max_nodes: 6, spares: 2, auto_replace: true, repairs: [reboot, repair-host], preflight: null, reserved: true, autoscaling: demand, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 4, max_nodes: 4, spares: 0, auto_replace: false, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 2753, target: 7, fault: {kind: unplaceable-jobs, count: 3, lasts: 10800, is_evident: false}},
   {at: 3014, target: 18, command: {kind: terminate, deadline: 3600}},
@@ -2468,21 +2405,18 @@ events: [
   ]
 ---
 seed: 201463
-level: 1
+level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: false, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 2, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 5, max_nodes: 7, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 600}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: false, blind_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 2, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 5, max_nodes: 7, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 600}]}
 events: [
   {at: 600, target: 0, command: {kind: restore, age: 240}},
   {at: 810, target: 0, fault: {kind: orphan, has_agent: true}},
-  {at: 1170, target: 0, command: {kind: raise-level}},
-  {at: 1170, target: 0, command: {kind: raise-level}},
-  {at: 1170, target: 0, command: {kind: raise-level}},
   ]
 ---
 seed: 201556
 level: 4
 duration: 57600
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 1, nodes: 3, max_nodes: 5, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 5, max_nodes: 9, spares: 2, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}], site: {boot_minutes: 5, zones: [2, 2], falls_back: false, single_zone: true}}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: false, agent_repairs: true, job_gap: 60, pools: [{min_nodes: 1, nodes: 3, max_nodes: 5, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 5, max_nodes: 9, spares: 2, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}], site: {boot_minutes: 5, zones: [2, 2], falls_back: false, single_zone: true}}
 events: [
   {at: 4264, target: 38, fault: {kind: vanish}},
   {at: 4503, target: 27, fault: {kind: bad-launches, defect: never-joins, count: 1}},
@@ -2492,29 +2426,26 @@ events: [
 seed: 201563
 level: 4
 duration: 14400
-setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 1, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reboot], preflight: misspelled, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: cordon, replace: manual, selects: false}}], rack_size: 5}
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, job_gap: 60, pools: [{min_nodes: 1, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reboot], preflight: misspelled, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: cordon, replace: manual, selects: false}}], rack_size: 5}
 events: [
   {at: 6209, target: 10, command: {kind: set-mode, mode: observe}},
   {at: 6211, target: 11, fault: {kind: leader-change}},
   ]
 ---
 seed: 201978
-level: 1
+level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 1, nodes: 7, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, job_gap: 60, pools: [{min_nodes: 1, nodes: 7, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 1721, target: 2, fault: {kind: xid, code: 54, fixed_by: repair-host}},
   {at: 2453, target: 18, command: {kind: pause, lasts: 1200}},
   {at: 3004, target: 21, command: {kind: restore, age: 1020}},
-  {at: 3616, target: 0, command: {kind: raise-level}},
-  {at: 3616, target: 0, command: {kind: raise-level}},
-  {at: 3616, target: 0, command: {kind: raise-level}},
   ]
 ---
 seed: 400181
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 2, nodes: 4, max_nodes: 4, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 2, nodes: 4, max_nodes: 6, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 16, zones: [0, 4, 24], falls_back: true}, rack_size: 4}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 2, nodes: 4, max_nodes: 4, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 2, nodes: 4, max_nodes: 6, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 16, zones: [0, 4, 24], falls_back: true}, rack_size: 4}
 events: [
   {at: 0, target: 0, fault: {kind: jobs, count: 8}},
   {at: 0, target: 1, fault: {kind: jobs, count: 8}},
@@ -2528,41 +2459,35 @@ events: [
 seed: 400192
 level: 4
 duration: 14400
-setup: {workloads: webhook, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 5, nodes: 5, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}, {min_nodes: 1, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}]}
+setup: {workloads: webhook, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: false, agent_repairs: true, job_gap: 60, pools: [{min_nodes: 5, nodes: 5, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}, {min_nodes: 1, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}]}
 events: [
   {at: 1327, target: 27, fault: {kind: xid, code: 54, fixed_by: repair-host}},
   {at: 3641, target: 25, command: {kind: restore, age: 960}},
   ]
 ---
 seed: 400512
-level: 1
+level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 1, nodes: 28, max_nodes: 28, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: reactive, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 1, nodes: 28, max_nodes: 28, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: reactive, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 1729, target: 16, fault: {kind: full-disk, lasts: 1800}},
   {at: 1729, target: 16, command: {kind: repair, action: reboot}},
   {at: 4065, target: 26, command: {kind: scale, by: -2}},
-  {at: 5676, target: 0, command: {kind: raise-level}},
-  {at: 5676, target: 0, command: {kind: raise-level}},
-  {at: 5676, target: 0, command: {kind: raise-level}},
   ]
 ---
 seed: 202233
-level: 1
+level: 4
 duration: 14400
-setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 9, nodes: 9, max_nodes: 10, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: 600}]}
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: false, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 9, nodes: 9, max_nodes: 10, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: 600}]}
 events: [
   {at: 610, target: 0, fault: {kind: dead-agent, lasts: null}},
   {at: 1474, target: 7, fault: {kind: dead-agent, lasts: null}},
-  {at: 3087, target: 0, command: {kind: raise-level}},
-  {at: 3087, target: 0, command: {kind: raise-level}},
-  {at: 3087, target: 0, command: {kind: raise-level}},
   ]
 ---
 seed: 202293
 level: 4
 duration: 57600
-setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: true, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 0, nodes: 13, max_nodes: 15, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 0, nodes: 5, max_nodes: 7, spares: 2, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 16, zones: [3, 12], falls_back: false, single_zone: true}}
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: true, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 0, nodes: 13, max_nodes: 15, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 0, nodes: 5, max_nodes: 7, spares: 2, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 16, zones: [3, 12], falls_back: false, single_zone: true}}
 events: [
   {at: 1242, target: 24, fault: {kind: notice, notice: reclaim, lead: 120, withdrawn_after: null}},
   {at: 2349, target: 1, fault: {kind: gang, nodes: 3, lasts: 57600, returns_every: 1140}},
@@ -2573,29 +2498,26 @@ events: [
 seed: 202400
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 1, nodes: 7, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: label, selects: true}}], rack_size: 8}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, job_gap: 3600, pools: [{min_nodes: 1, nodes: 7, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: label, selects: true}}], rack_size: 8}
 events: [
   {at: 610, target: 0, command: {kind: restore, age: 840}},
   {at: 970, target: 0, fault: {kind: xid, code: 119, fixed_by: reset-gpu}},
   ]
 ---
 seed: 202773
-level: 1
+level: 4
 duration: 14400
-setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 4, nodes: 4, max_nodes: 7, spares: 1, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 5400}, {min_nodes: 1, nodes: 5, max_nodes: 7, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 4, nodes: 4, max_nodes: 7, spares: 1, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 5400}, {min_nodes: 1, nodes: 5, max_nodes: 7, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 3865, target: 39, command: {kind: scale, by: -1}},
   {at: 3870, target: 39, command: {kind: pause, lasts: 4800}},
   {at: 6029, target: 10, fault: {kind: stray-job, lasts: 4800, listed_after: 0}},
-  {at: 6086, target: 0, command: {kind: raise-level}},
-  {at: 6086, target: 0, command: {kind: raise-level}},
-  {at: 6086, target: 0, command: {kind: raise-level}},
   ]
 ---
 seed: 770000729
 level: 4
 duration: 57600
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: false, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 0, nodes: 11, max_nodes: 12, spares: 0, auto_replace: true, repairs: [], preflight: misspelled, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 16, max_nodes: 18, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 2, zones: [3, 0], falls_back: false, single_zone: true}, rack_size: 4}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: false, job_gap: 3600, pools: [{min_nodes: 0, nodes: 11, max_nodes: 12, spares: 0, auto_replace: true, repairs: [], preflight: misspelled, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 16, max_nodes: 18, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 2, zones: [3, 0], falls_back: false, single_zone: true}, rack_size: 4}
 events: [
   {at: 1773, target: 1, fault: {kind: gang, nodes: 3, lasts: 3600, returns_every: null}},
   {at: 3086, target: 1, fault: {kind: jobs, count: 3}},
@@ -2605,24 +2527,21 @@ events: [
   ]
 ---
 seed: 770000885
-level: 1
+level: 4
 duration: 14400
-setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 4, nodes: 8, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 4, nodes: 7, max_nodes: 8, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 4, nodes: 8, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 4, nodes: 7, max_nodes: 8, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
 events: [
   {at: 1335, target: 8, command: {kind: open-breaker, lasts: 300}},
   {at: 1495, target: 8, command: {kind: toggle-auto-replace}},
   {at: 1500, target: 8, command: {kind: terminate, deadline: 3600}},
   {at: 1677, target: 37, fault: {kind: dark-rack, lasts: 4800}},
-  {at: 4665, target: 0, command: {kind: raise-level}},
-  {at: 4665, target: 0, command: {kind: raise-level}},
-  {at: 4665, target: 0, command: {kind: raise-level}},
   {at: 4895, target: 25, fault: {kind: xid, code: 48, fixed_by: reset-gpu}},
   ]
 ---
 seed: 770000936
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 0, nodes: 23, max_nodes: 23, spares: 0, auto_replace: true, repairs: [reboot, repair-host], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}], rack_size: 4}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 3600, pools: [{min_nodes: 0, nodes: 23, max_nodes: 23, spares: 0, auto_replace: true, repairs: [reboot, repair-host], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}], rack_size: 4}
 events: [
   {at: 0, target: 0, fault: {kind: jobs, count: 46}},
   {at: 2138, target: 25, fault: {kind: dark-rack, lasts: 2400}},
@@ -2634,7 +2553,7 @@ events: [
 seed: 770000940
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 1, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 5, nodes: 10, max_nodes: 13, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, blind_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 1, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 5, nodes: 10, max_nodes: 13, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 600, target: 0, command: {kind: drain, lasts: 300, deadline: 300}},
   {at: 600, target: 0, fault: {kind: orphan, has_agent: true}},
@@ -2644,7 +2563,7 @@ events: [
 seed: 770001355
 level: 4
 duration: 14400
-setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 2, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 2, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, blind_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 2, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 2, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 6104, target: 11, fault: {kind: failing-check, lasts: null, fixed_by: repair-host}},
   {at: 6108, target: 12, fault: {kind: failing-check, lasts: null, fixed_by: repair-host}},
@@ -2659,7 +2578,7 @@ events: [
 seed: 770001423
 level: 4
 duration: 14400
-setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: false, agent_repairs: true, old_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 1, nodes: 10, max_nodes: 12, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}]}
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 1, nodes: 10, max_nodes: 12, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}]}
 events: [
   {at: 720, target: 0, fault: {kind: notice, notice: reclaim, lead: 120, withdrawn_after: null}},
   {at: 5239, target: 19, fault: {kind: notice, notice: maintenance, lead: 3600, withdrawn_after: null}},
@@ -2673,7 +2592,7 @@ events: [
 seed: 770002547
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 1, nodes: 11, max_nodes: 13, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: label, selects: false}}], rack_size: 4}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, blind_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 1, nodes: 11, max_nodes: 13, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: label, selects: false}}], rack_size: 4}
 events: [
   {at: 4308, target: 21, command: {kind: toggle-auto-replace}},
   {at: 4604, target: 20, fault: {kind: dead-agent, lasts: null}},
@@ -2683,7 +2602,7 @@ events: [
 seed: 770003021
 level: 4
 duration: 14400
-setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 3, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 3, nodes: 3, max_nodes: 7, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: scheduled, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 16, zones: [2, 4, 24], falls_back: true}, rack_size: 5}
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, blind_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 3, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 3, nodes: 3, max_nodes: 7, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: scheduled, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 16, zones: [2, 4, 24], falls_back: true}, rack_size: 5}
 events: [
   {at: 964, target: 1, fault: {kind: stray-job, lasts: 4800, listed_after: 0}},
   ]
@@ -2691,7 +2610,7 @@ events: [
 seed: 770003211
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 0, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: true, drain_deadline: 5400}, {min_nodes: 0, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: 5400}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 0, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: true, drain_deadline: 5400}, {min_nodes: 0, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: 5400}]}
 events: [
   {at: 0, target: 0, fault: {kind: jobs, count: 6}},
   {at: 0, target: 1, fault: {kind: jobs, count: 6}},
@@ -2703,20 +2622,17 @@ events: [
   ]
 ---
 seed: 770003365
-level: 1
+level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 9, nodes: 9, max_nodes: 10, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: scheduled, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, job_gap: 600, pools: [{min_nodes: 9, nodes: 9, max_nodes: 10, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: scheduled, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 851, target: 3, fault: {kind: xid, code: 79, fixed_by: reboot}},
-  {at: 1026, target: 0, command: {kind: raise-level}},
-  {at: 1026, target: 0, command: {kind: raise-level}},
-  {at: 1026, target: 0, command: {kind: raise-level}},
   ]
 ---
 seed: 0
 level: 4
 duration: 10800
-setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: true, agent_repairs: true, old_agents_percent: 100, job_gap: 0, scripted_jobs: true, pools: [{min_nodes: 5, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], reserved: false, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 100, job_gap: 0, scripted_jobs: true, pools: [{min_nodes: 5, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], reserved: false, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 600, target: 0, fault: {kind: stray-job}},
   {at: 900, target: 0, fault: {kind: failing-check, lasts: 600, fixed_by: reboot}},
@@ -2725,7 +2641,7 @@ events: [
 seed: 0
 level: 4
 duration: 46800
-setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 0, scripted_jobs: true, pools: [{min_nodes: 5, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], reserved: false, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: true, agent_repairs: true, job_gap: 0, scripted_jobs: true, pools: [{min_nodes: 5, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], reserved: false, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 600, target: 0, fault: {kind: stray-job, listed_after: 0}},
   {at: 900, target: 0, fault: {kind: xid, code: 79, fixed_by: reboot}},
@@ -2747,13 +2663,10 @@ events: [
 ]
 ---
 seed: 970000060
-level: 1
+level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 15, nodes: 29, max_nodes: 31, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 15, nodes: 29, max_nodes: 31, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}]}
 events: [
-  {at: 1690, target: 0, command: {kind: raise-level}},
-  {at: 1690, target: 0, command: {kind: raise-level}},
-  {at: 1690, target: 0, command: {kind: raise-level}},
   {at: 3777, target: 27, command: {kind: repair, action: replace}},
   {at: 4925, target: 27, fault: {kind: termination-refusals, lasts: 1800}},
   {at: 4990, target: 31, command: {kind: scale, by: -2}},
@@ -2766,7 +2679,7 @@ events: [
 seed: 970000393
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: true, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 0, nodes: 10, max_nodes: 12, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 6, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: burn-in, reserved: true, autoscaling: demand, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 5400}], site: {boot_minutes: 16, zones: [0, 8, 48], falls_back: false}}
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: true, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 0, nodes: 10, max_nodes: 12, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 6, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: burn-in, reserved: true, autoscaling: demand, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 5400}], site: {boot_minutes: 16, zones: [0, 8, 48], falls_back: false}}
 events: [
   {at: 2786, target: 2, fault: {kind: termination-refusals, lasts: 1800}},
   {at: 3688, target: 33, fault: {kind: orphan, has_agent: true}},
@@ -2776,7 +2689,7 @@ events: [
 seed: 970000400
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: true, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, strict_resets: true, job_gap: 60, pools: [{min_nodes: 1, nodes: 10, max_nodes: 12, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 9, max_nodes: 11, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: true, drain_deadline: null}], rack_size: 8}
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: true, cloud_restarts: true, agent_repairs: true, strict_resets: true, job_gap: 60, pools: [{min_nodes: 1, nodes: 10, max_nodes: 12, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 9, max_nodes: 11, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: true, drain_deadline: null}], rack_size: 8}
 events: [
   {at: 0, target: 0, fault: {kind: jobs, count: 20}},
   {at: 0, target: 1, fault: {kind: jobs, count: 18}},
@@ -2790,7 +2703,7 @@ events: [
 seed: 970000449
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, strict_resets: true, job_gap: 60, pools: [{min_nodes: 2, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: demand, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 3, max_nodes: 4, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: true, drain_deadline: null}], site: {boot_minutes: 5, zones: [2, 3, 4], falls_back: false}}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, strict_resets: true, job_gap: 60, pools: [{min_nodes: 2, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: demand, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 3, max_nodes: 4, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: true, drain_deadline: null}], site: {boot_minutes: 5, zones: [2, 3, 4], falls_back: false}}
 events: [
   {at: 0, target: 1, fault: {kind: jobs, count: 6}},
   {at: 1526, target: 28, fault: {kind: termination-refusals, lasts: 1800}},
@@ -2802,7 +2715,7 @@ events: [
 seed: 970000589
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, strict_resets: true, job_gap: 60, pools: [{min_nodes: 2, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: burn-in, reserved: true, autoscaling: demand, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 25, zones: [0, 2, 3], falls_back: false}, rack_size: 8}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, strict_resets: true, job_gap: 60, pools: [{min_nodes: 2, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: burn-in, reserved: true, autoscaling: demand, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 25, zones: [0, 2, 3], falls_back: false}, rack_size: 8}
 events: [
   {at: 0, target: 0, fault: {kind: jobs, count: 10}},
   {at: 1129, target: 20, fault: {kind: orphan, has_agent: false}},
@@ -2819,7 +2732,7 @@ events: [
 seed: 970000819
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 100, strict_resets: true, job_gap: 60, pools: [{min_nodes: 2, nodes: 4, max_nodes: 5, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 2, nodes: 4, max_nodes: 6, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: burn-in, reserved: true, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: false, blind_agents_percent: 100, strict_resets: true, job_gap: 60, pools: [{min_nodes: 2, nodes: 4, max_nodes: 5, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 2, nodes: 4, max_nodes: 6, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: burn-in, reserved: true, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 1434, target: 23, fault: {kind: termination-refusals, lasts: 1800}},
   {at: 1491, target: 0, fault: {kind: vanish}},
@@ -2832,44 +2745,35 @@ events: [
   ]
 ---
 seed: 970001253
-level: 1
+level: 4
 duration: 14400
-setup: {workloads: absent, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, waiting_agents: true, strict_resets: true, job_gap: 3600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 4, nodes: 4, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: absent, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, strict_resets: true, job_gap: 3600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 4, nodes: 4, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 610, target: 0, fault: {kind: xid, code: 48, fixed_by: reset-gpu}},
-  {at: 3674, target: 0, command: {kind: raise-level}},
-  {at: 3674, target: 0, command: {kind: raise-level}},
-  {at: 3674, target: 0, command: {kind: raise-level}},
   ]
 ---
 seed: 970001384
-level: 1
+level: 4
 duration: 14400
-setup: {workloads: absent, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, strict_resets: true, job_gap: 600, pools: [{min_nodes: 3, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}, {min_nodes: 4, nodes: 4, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
+setup: {workloads: absent, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, strict_resets: true, job_gap: 600, pools: [{min_nodes: 3, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}, {min_nodes: 4, nodes: 4, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
 events: [
   {at: 1023, target: 8, fault: {kind: xid, code: 48, fixed_by: reset-gpu}},
   {at: 1828, target: 7, fault: {kind: xid, code: 119, fixed_by: reset-gpu}},
-  {at: 5609, target: 0, command: {kind: raise-level}},
-  {at: 5609, target: 0, command: {kind: raise-level}},
-  {at: 5609, target: 0, command: {kind: raise-level}},
   ]
 ---
 seed: 970001707
-level: 1
+level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 1, nodes: 3, max_nodes: 4, spares: 0, auto_replace: true, repairs: [reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: 5400}, {min_nodes: 4, nodes: 8, max_nodes: 10, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 1, nodes: 3, max_nodes: 4, spares: 0, auto_replace: true, repairs: [reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: 5400}, {min_nodes: 4, nodes: 8, max_nodes: 10, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 640, target: 0, command: {kind: repair, action: repair-host}},
   {at: 700, target: 0, command: {kind: set-drain-deadline, deadline: 5400}},
-  {at: 759, target: 0, command: {kind: raise-level}},
-  {at: 759, target: 0, command: {kind: raise-level}},
-  {at: 759, target: 0, command: {kind: raise-level}},
   ]
 ---
 seed: 970001882
 level: 4
 duration: 57600
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, strict_resets: true, job_gap: 600, pools: [{min_nodes: 0, nodes: 8, max_nodes: 10, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [3, 0], falls_back: false, single_zone: true}, rack_size: 4}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, strict_resets: true, job_gap: 600, pools: [{min_nodes: 0, nodes: 8, max_nodes: 10, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [3, 0], falls_back: false, single_zone: true}, rack_size: 4}
 events: [
   {at: 5364, target: 38, fault: {kind: bad-launches, defect: fails-preflight, count: 1}},
   {at: 6144, target: 32, command: {kind: cordon, lasts: 1200, work: driver-upgrade}},
@@ -2882,7 +2786,7 @@ events: [
 seed: 202349
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 4, nodes: 7, max_nodes: 11, spares: 2, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [0, 4, 27], falls_back: false}, rack_size: 4}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 4, nodes: 7, max_nodes: 11, spares: 2, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [0, 4, 27], falls_back: false}, rack_size: 4}
 events: [
   {at: 3366, target: 39, command: {kind: repair, action: replace}},
   {at: 3496, target: 39, command: {kind: pause-fleet, lasts: 2700, expires: false}},
@@ -2898,7 +2802,7 @@ events: [
 seed: 970002580
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: manual, selects: true}}, {min_nodes: 2, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: label, selects: false}}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: manual, selects: true}}, {min_nodes: 2, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: label, selects: false}}]}
 events: [
   {at: 2647, target: 35, command: {kind: repair, action: reset-gpu}},
   {at: 2657, target: 35, fault: {kind: stopped-machine}},
@@ -2907,7 +2811,7 @@ events: [
 seed: 970004206
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, strict_resets: true, job_gap: 600, pools: [{min_nodes: 7, nodes: 7, max_nodes: 9, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, strict_resets: true, job_gap: 600, pools: [{min_nodes: 7, nodes: 7, max_nodes: 9, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 6847, target: 5, fault: {kind: termination-refusals, lasts: 1800}},
   {at: 6867, target: 5, fault: {kind: orphan, has_agent: true}},
@@ -2917,7 +2821,7 @@ events: [
 seed: 970004562
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, strict_resets: true, ignores_gpu_processes: true, job_gap: 600, pools: [{min_nodes: 1, nodes: 7, max_nodes: 9, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null, external: {mode: observe, replace: manual, selects: false}}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, strict_resets: true, ignores_gpu_processes: true, job_gap: 600, pools: [{min_nodes: 1, nodes: 7, max_nodes: 9, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null, external: {mode: observe, replace: manual, selects: false}}]}
 events: [
   {at: 2167, target: 37, command: {kind: toggle-auto-replace}},
   {at: 3227, target: 2, fault: {kind: notice, notice: reclaim, lead: 120, withdrawn_after: null}},
@@ -2934,7 +2838,7 @@ events: [
 seed: 970004667
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 0, strict_resets: true, job_gap: 3600, pools: [{min_nodes: 3, nodes: 6, max_nodes: 10, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: label, selects: false}}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, strict_resets: true, job_gap: 3600, pools: [{min_nodes: 3, nodes: 6, max_nodes: 10, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: label, selects: false}}]}
 events: [
   {at: 3087, target: 23, fault: {kind: xid, code: 54, fixed_by: repair-host}},
   {at: 3107, target: 23, command: {kind: repair, action: replace}},
@@ -2944,7 +2848,7 @@ events: [
 seed: 970004659
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 1, nodes: 10, max_nodes: 12, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: true, drain_deadline: 5400}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 1, nodes: 10, max_nodes: 12, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: true, drain_deadline: 5400}]}
 events: [
   {at: 801, target: 16, fault: {kind: dead-machine, fixed_by: replace}},
   {at: 1112, target: 15, fault: {kind: dead-machine, fixed_by: replace}},
@@ -2963,7 +2867,7 @@ events: [
 seed: 970004838
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 100, strict_resets: true, ignores_gpu_processes: true, job_gap: 3600, pools: [{min_nodes: 0, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 2, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: false, blind_agents_percent: 100, strict_resets: true, ignores_gpu_processes: true, job_gap: 3600, pools: [{min_nodes: 0, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 2, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 0, target: 0, fault: {kind: jobs, count: 8}},
   {at: 1647, target: 37, command: {kind: scale, by: 2}},
@@ -2975,7 +2879,7 @@ events: [
 seed: 970005446
 level: 4
 duration: 57600
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 0, nodes: 10, max_nodes: 14, spares: 2, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [1, 0], falls_back: false, single_zone: true}, rack_size: 4}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 3600, pools: [{min_nodes: 0, nodes: 10, max_nodes: 14, spares: 2, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [1, 0], falls_back: false, single_zone: true}, rack_size: 4}
 events: [
   {at: 2560, target: 9, fault: {kind: termination-refusals, lasts: 600}},
   {at: 2712, target: 7, fault: {kind: orphan, has_agent: true}},
@@ -2985,7 +2889,7 @@ events: [
 seed: 970005466
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 5, nodes: 10, max_nodes: 11, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 5, nodes: 10, max_nodes: 11, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 1902, target: 39, fault: {kind: orphan, has_agent: false}},
   {at: 1902, target: 39, command: {kind: restore, age: 300}},
@@ -2999,7 +2903,7 @@ events: [
 seed: 970009881
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 1, nodes: 5, max_nodes: 8, spares: 1, auto_replace: false, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [2, 3, 18], falls_back: true}}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 1, nodes: 5, max_nodes: 8, spares: 1, auto_replace: false, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [2, 3, 18], falls_back: true}}
 events: [
   {at: 5416, target: 19, fault: {kind: partition, lasts: 120}},
   {at: 6513, target: 35, fault: {kind: partition, lasts: 120}},
@@ -3009,7 +2913,7 @@ events: [
 seed: 970001511
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 50, strict_resets: true, ignores_gpu_processes: true, job_gap: 3600, pools: [{min_nodes: 15, nodes: 15, max_nodes: 17, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, blind_agents_percent: 50, strict_resets: true, ignores_gpu_processes: true, job_gap: 3600, pools: [{min_nodes: 15, nodes: 15, max_nodes: 17, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 678, target: 12, fault: {kind: orphan, has_agent: false}},
   {at: 688, target: 12, fault: {kind: termination-refusals, lasts: 1800}},
@@ -3017,22 +2921,19 @@ events: [
   ]
 ---
 seed: 970007525
-level: 1
+level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 2, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 1, nodes: 3, max_nodes: 4, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 2, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 1, nodes: 3, max_nodes: 4, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
 events: [
   {at: 1805, target: 26, command: {kind: drain, lasts: 4800, deadline: 300}},
   {at: 3736, target: 22, fault: {kind: scheduler-outage, lasts: 960}},
-  {at: 3823, target: 0, command: {kind: raise-level}},
-  {at: 3823, target: 0, command: {kind: raise-level}},
-  {at: 3823, target: 0, command: {kind: raise-level}},
   {at: 3835, target: 0, fault: {kind: stray-job, lasts: 600, listed_after: null}},
   ]
 ---
 seed: 970009591
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 50, strict_resets: true, job_gap: 600, pools: [{min_nodes: 1, nodes: 30, max_nodes: 30, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 50, strict_resets: true, job_gap: 600, pools: [{min_nodes: 1, nodes: 30, max_nodes: 30, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 647, target: 1, command: {kind: scheduler-cordon, lasts: 2700, work: driver-upgrade}},
   {at: 1067, target: 2, fault: {kind: jobs, count: 2}},
@@ -3050,7 +2951,7 @@ events: [
 seed: 970009857
 level: 4
 duration: 57600
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 50, waiting_agents: true, strict_resets: true, job_gap: 600, pools: [{min_nodes: 0, nodes: 9, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [2, 2], falls_back: false, single_zone: true}}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 50, strict_resets: true, job_gap: 600, pools: [{min_nodes: 0, nodes: 9, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [2, 2], falls_back: false, single_zone: true}}
 events: [
   {at: 0, target: 0, fault: {kind: jobs, count: 18}},
   {at: 5030, target: 10, fault: {kind: bad-launches, defect: never-joins, count: 1}},
@@ -3063,7 +2964,7 @@ events: [
 seed: 970004314
 level: 4
 duration: 14400
-setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, strict_resets: true, job_gap: 60, pools: [{min_nodes: 8, nodes: 8, max_nodes: 9, spares: 1, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 600, external: {mode: observe, replace: manual, selects: false}}]}
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, strict_resets: true, job_gap: 60, pools: [{min_nodes: 8, nodes: 8, max_nodes: 9, spares: 1, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 600, external: {mode: observe, replace: manual, selects: false}}]}
 events: [
   {at: 640, target: 0, fault: {kind: failing-check, lasts: 20, fixed_by: reboot}},
   {at: 640, target: 0, command: {kind: open-breaker, lasts: 2700}},
@@ -3071,23 +2972,20 @@ events: [
   ]
 ---
 seed: 970006462
-level: 1
+level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: true, agent_repairs: true, old_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 8, nodes: 8, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 8, nodes: 8, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 5923, target: 27, command: {kind: open-breaker, lasts: 4800}},
   {at: 6043, target: 27, command: {kind: scheduler-cordon, lasts: 1200, work: driver-upgrade}},
   {at: 6657, target: 9, fault: {kind: vanish}},
   {at: 6657, target: 9, fault: {kind: stopped-machine}},
-  {at: 7215, target: 0, command: {kind: raise-level}},
-  {at: 7215, target: 0, command: {kind: raise-level}},
-  {at: 7215, target: 0, command: {kind: raise-level}},
   ]
 ---
 seed: 970002806
 level: 4
 duration: 57600
-setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 0, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 16, zones: [2, 0], falls_back: false}, rack_size: 4}
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: false, job_gap: 3600, pools: [{min_nodes: 0, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 16, zones: [2, 0], falls_back: false}, rack_size: 4}
 events: [
   {at: 719, target: 16, command: {kind: restore, age: 900}},
   {at: 719, target: 16, fault: {kind: termination-refusals, lasts: 1800}},
@@ -3100,7 +2998,7 @@ events: [
 seed: 970002696
 level: 4
 duration: 57600
-setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 100, strict_resets: true, ignores_gpu_processes: true, job_gap: 60, pools: [{min_nodes: 0, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 3, max_nodes: 4, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [1, 0], falls_back: false, single_zone: true}}
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 100, strict_resets: true, ignores_gpu_processes: true, job_gap: 60, pools: [{min_nodes: 0, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 3, max_nodes: 4, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [1, 0], falls_back: false, single_zone: true}}
 events: [
   {at: 0, target: 0, fault: {kind: jobs, count: 8}},
   {at: 740, target: 0, fault: {kind: launch-refusals, error: rate-limited, lasts: 2400}},
@@ -3112,7 +3010,7 @@ events: [
 seed: 970007260
 level: 4
 duration: 14400
-setup: {workloads: webhook, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 100, strict_resets: true, ignores_gpu_processes: true, job_gap: 60, pools: [{min_nodes: 5, nodes: 10, max_nodes: 14, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 4, max_nodes: 7, spares: 1, auto_replace: false, repairs: [reboot, repair-host], preflight: null, reserved: true, autoscaling: scheduled, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: webhook, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 100, strict_resets: true, ignores_gpu_processes: true, job_gap: 60, pools: [{min_nodes: 5, nodes: 10, max_nodes: 14, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 4, max_nodes: 7, spares: 1, auto_replace: false, repairs: [reboot, repair-host], preflight: null, reserved: true, autoscaling: scheduled, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 4803, target: 17, command: {kind: rollout, action: reset-gpu, max_unavailable: 4, max_surge: null, deadline: null}},
   {at: 5814, target: 19, fault: {kind: leader-change}},
@@ -3121,7 +3019,7 @@ events: [
 seed: 970007853
 level: 4
 duration: 14400
-setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, old_agents_percent: 100, waiting_agents: true, ignores_gpu_processes: true, job_gap: 600, pools: [{min_nodes: 4, nodes: 7, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: observe, replace: manual, selects: false}}], site: {boot_minutes: 5, zones: [2, 3, 4], falls_back: false}}
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, blind_agents_percent: 100, ignores_gpu_processes: true, job_gap: 600, pools: [{min_nodes: 4, nodes: 7, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: observe, replace: manual, selects: false}}], site: {boot_minutes: 5, zones: [2, 3, 4], falls_back: false}}
 events: [
   {at: 3003, target: 22, fault: {kind: notice, notice: maintenance, lead: 3600, withdrawn_after: 30}},
   {at: 3103, target: 22, fault: {kind: endless-job}},
@@ -3132,7 +3030,7 @@ events: [
 seed: 665
 level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, shared_nodes: true, resets_one_gpu: true, job_gap: 3600, pools: [{min_nodes: 1, nodes: 13, max_nodes: 14, spares: 0, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: karpenter, selects: true}}], site: {boot_minutes: 5, zones: [0, 6, 7], falls_back: false}, rack_size: 4}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, shared_nodes: true, resets_one_gpu: true, job_gap: 3600, pools: [{min_nodes: 1, nodes: 13, max_nodes: 14, spares: 0, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: karpenter, selects: true}}], site: {boot_minutes: 5, zones: [0, 6, 7], falls_back: false}, rack_size: 4}
 events: [
   {at: 4154, target: 7, fault: {kind: scheduler-outage, lasts: 900}},
   {at: 4875, target: 0, fault: {kind: owner-scales, by: -20, announces: false}},
@@ -3142,7 +3040,7 @@ events: [
 seed: 884
 level: 4
 duration: 14400
-setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 50, waiting_agents: true, strict_resets: true, job_gap: 3600, pools: [{min_nodes: 10, nodes: 10, max_nodes: 12, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 50, strict_resets: true, job_gap: 3600, pools: [{min_nodes: 10, nodes: 10, max_nodes: 12, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
 events: [
   {at: 2896, target: 35, fault: {kind: endless-job}},
   {at: 2916, target: 35, fault: {kind: dark-rack, lasts: 2400}},
@@ -3152,16 +3050,16 @@ events: [
 seed: 1730
 level: 4
 duration: 57600
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 100, waiting_agents: true, strict_resets: true, job_gap: 60, pools: [{min_nodes: 0, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 5400}, {min_nodes: 0, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [reboot, repair-host], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [1, 0], falls_back: false, single_zone: true}, rack_size: 5}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 100, strict_resets: true, job_gap: 60, pools: [{min_nodes: 0, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 5400}, {min_nodes: 0, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [reboot, repair-host], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [1, 0], falls_back: false, single_zone: true}, rack_size: 5}
 events: [
   {at: 5018, target: 20, fault: {kind: termination-refusals, lasts: 1800}},
   {at: 6325, target: 1, fault: {kind: gang, nodes: 2, lasts: 57600, returns_every: null}},
   ]
 ---
 seed: 238322353
-level: 1
+level: 4
 duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 100, strict_resets: true, job_gap: 3600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 3, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 100, strict_resets: true, job_gap: 3600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 3, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
   {at: 638, target: 24, fault: {kind: xid, code: 79, fixed_by: reboot}},
   {at: 998, target: 24, command: {kind: terminate, deadline: 300}},
@@ -3169,15 +3067,12 @@ events: [
   {at: 3332, target: 0, fault: {kind: partition, lasts: 120}},
   {at: 3336, target: 1, fault: {kind: partition, lasts: 120}},
   {at: 3340, target: 2, fault: {kind: partition, lasts: 120}},
-  {at: 3567, target: 0, command: {kind: raise-level}},
-  {at: 3567, target: 0, command: {kind: raise-level}},
-  {at: 3567, target: 0, command: {kind: raise-level}},
   ]
 ---
 seed: 238322494
 level: 4
 duration: 57600
-setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: false, agent_repairs: true, old_agents_percent: 0, ignores_gpu_processes: true, shared_nodes: true, job_gap: 3600, pools: [{min_nodes: 0, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: misspelled, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}, {min_nodes: 0, nodes: 3, max_nodes: 5, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [2, 12], falls_back: false, single_zone: true}}
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: false, agent_repairs: true, ignores_gpu_processes: true, shared_nodes: true, job_gap: 3600, pools: [{min_nodes: 0, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: misspelled, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}, {min_nodes: 0, nodes: 3, max_nodes: 5, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [2, 12], falls_back: false, single_zone: true}}
 events: [
   {at: 5353, target: 0, fault: {kind: jobs, count: 3}},
   {at: 5400, target: 0, fault: {kind: gang, nodes: 4, lasts: 57600, returns_every: 660}},
@@ -3187,7 +3082,7 @@ events: [
 seed: 0
 level: 4
 duration: 3600
-setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, old_agents_percent: 0, job_gap: 0, scripted_jobs: true, pools: [{min_nodes: 0, nodes: 3, max_nodes: 4, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}]}
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 0, scripted_jobs: true, pools: [{min_nodes: 0, nodes: 3, max_nodes: 4, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}]}
 events: [
   {at: 900, target: 2, command: {kind: cordon, lasts: 1800, work: null}},
   {at: 1020, target: 0, command: {kind: scale, by: -1}},

@@ -19,7 +19,7 @@ use crate::swarm::{
 pub(crate) enum Outcome {
     Succeeded,
     Failed(&'static str),
-    /// The command could not run. The message matches that of a release 0.2.0 agent.
+    /// The command could not run.
     CouldNotRun(&'static str),
     /// The driver has refused a reset, because a process has the GPUs open.
     InUse,
@@ -54,7 +54,7 @@ impl World {
         if remedy.is_none() && parameter("for") != "rollout" {
             return machine.preflight(command, is_listed, now);
         }
-        let (gpus, is_old) = (machine.gpus_named(polled), machine.has_old_agent);
+        let gpus = machine.gpus_named(polled);
         let processes = machine.processes_on(gpus, now);
         let task = machine.task.get_or_insert_with(|| Task {
             command_id: command.id.to_string(),
@@ -74,16 +74,14 @@ impl World {
         if now < machine.agent_busy_until {
             return None;
         }
-        match Permit::of(polled).filter(|_| !self.setup.waiting_agents) {
+        match Permit::of(polled) {
             Some(permit) if matches!(permit.check(Duration::ZERO, processes), Check::Run(_)) => {}
             Some(_) => return Some(Outcome::Stopped),
-            None if polled.contains_key(STOP_REASON) && !is_old => return Some(Outcome::Stopped),
+            None if polled.contains_key(STOP_REASON) => return Some(Outcome::Stopped),
             None => {
                 task.has_seen_process |= matches!(processes, Processes::Listed(1..));
                 let is_drained = parameter("drained") == "true" && !task.has_seen_process;
-                // An agent of release 0.2.0 does not wait for processes that it cannot list.
-                IdleWait { is_drained: is_drained || is_old, is_overdue: task.until <= now }
-                    .end(processes)?;
+                IdleWait { is_drained, is_overdue: task.until <= now }.end(processes)?;
             }
         }
         let is_in_use = matches!(processes, Processes::Listed(1..));

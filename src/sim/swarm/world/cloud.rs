@@ -46,7 +46,7 @@ impl World {
             defect,
             launched_at: now,
             up_at: now + boot_minutes * MINUTE,
-            has_old_agent: mix(!self.seed, number as u64) % 100 < self.setup.old_agents_percent,
+            has_blind_agent: mix(!self.seed, number as u64) % 100 < self.setup.blind_agents_percent,
             agent_dead_until: if defect == Some(Defect::NoAgent) { NEVER } else { 0 },
             ..Machine::default()
         });

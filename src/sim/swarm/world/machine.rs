@@ -41,7 +41,8 @@ pub(crate) struct Machine {
     pub(crate) faults: Vec<GpuFault>,
     pub(crate) notices: Vec<Notice>,
 
-    pub(crate) has_old_agent: bool,
+    /// Whether the agent reports no GPU processes.
+    pub(crate) has_blind_agent: bool,
     pub(crate) agent_dead_until: u64,
     pub(crate) agent_busy_until: u64,
     pub(crate) disk_full_until: u64,
@@ -62,7 +63,7 @@ pub(crate) struct Machine {
     pub(crate) is_failure_overridden: bool,
     /// The boot in which the agent last reported XID 79, which stops the work on a GPU.
     pub(crate) stopped_in_boot: Option<u32>,
-    /// The same for XID 48 and 119, which count from feature level 4 on.
+    /// The same for XID 48 and 119.
     pub(crate) halted_in_boot: Option<u32>,
 
     /// Navarch's reason for cordoning the machine in the workload system.
@@ -95,10 +96,6 @@ pub(crate) struct Machine {
     pub(crate) attempts_not_run: u32,
     /// Whether a restore left Navarch with an outdated record of its actions on the machine.
     pub(crate) has_stale_record: bool,
-    /// Whether the machine had an interruption notice when the feature level was raised, and its
-    /// agent has been silent since. Such a notice stays in force: feature level 1 gives it no
-    /// expiry, and only the agent can report its end.
-    pub(crate) has_final_notice: bool,
     /// Whether a reboot by the cloud or an operator fixed an XID that Navarch still considers
     /// active.
     pub(crate) is_fixed_unseen: bool,
@@ -293,7 +290,6 @@ impl Machine {
         if self.hold.is_some_and(|hold| hold.is_in_scheduler) {
             self.held_in_scheduler_at = now;
         }
-        self.has_final_notice &= now < self.silent_at + 5 * MINUTE;
         if self.is_reachable(now) {
             self.reachable_at = now;
         }

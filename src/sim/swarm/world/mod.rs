@@ -32,7 +32,7 @@ pub(crate) const MAINTENANCE_WINDOW: u64 = 10 * MINUTE;
 /// The prefix of every interruption notice's message.
 pub(crate) const ANNOUNCEMENT: &str = "the cloud announced";
 
-/// The name of a driver upgrade program for rollouts. Only agents newer than 0.2.0 allow it.
+/// The name of a driver upgrade program for rollouts.
 pub(crate) const UPGRADE: &str = "upgrade";
 pub(crate) const FLAWED_UPGRADE: &str = "flawed-upgrade";
 
@@ -55,10 +55,6 @@ pub(crate) struct World {
     pub(crate) cloud: Cloud,
     pub(crate) scheduler_down_until: u64,
     pub(crate) webhook_down_until: u64,
-    /// Whether the scenario raises the feature level.
-    pub(crate) raises_level: bool,
-    /// When a snapshot from below feature level 3 is restored.
-    pub(crate) old_snapshot_until: u64,
     /// What Navarch has done to machines since the invariants were last checked.
     pub(crate) disruptions: Vec<Disruption>,
 }
@@ -159,8 +155,6 @@ impl SharedWorld {
             cloud: Cloud::default(),
             scheduler_down_until: 0,
             webhook_down_until: 0,
-            raises_level: false,
-            old_snapshot_until: 0,
             disruptions: Vec::new(),
         })))
     }

@@ -30,12 +30,12 @@ impl Machine {
         if allows_repairs {
             labels.insert(REPAIR_LABEL.to_owned(), "reset-gpu,reboot".to_owned());
         }
-        if !self.has_old_agent {
-            labels.insert(AGENT_LABEL.to_owned(), "new".to_owned());
+        if !self.has_blind_agent {
             labels.insert(GPU_PROCESSES_LABEL.to_owned(), "true".to_owned());
             labels.insert(navarch_fleet::SINGLE_RESET_LABEL.to_owned(), "true".to_owned());
-            labels.insert(PROGRAMS_LABEL.to_owned(), format!("{UPGRADE},{FLAWED_UPGRADE}"));
         }
+        labels.insert(AGENT_LABEL.to_owned(), env!("CARGO_PKG_VERSION").to_owned());
+        labels.insert(PROGRAMS_LABEL.to_owned(), format!("{UPGRADE},{FLAWED_UPGRADE}"));
         if let Some(rack) = self.rack {
             labels.insert(TOPOLOGY_LABEL.to_owned(), format!("spine-{}/leaf-{rack}", rack / 2));
             labels.insert(NVLINK_LABEL.to_owned(), format!("rack-{rack}"));
@@ -82,7 +82,7 @@ impl Machine {
         HeartbeatRequest {
             node_id: self.id.clone(),
             metrics: Some(NodeMetrics { gpu_metrics: vec![gpu], ..NodeMetrics::default() }),
-            gpu_processes: (!self.has_old_agent).then_some(report),
+            gpu_processes: (!self.has_blind_agent).then_some(report),
             ..HeartbeatRequest::default()
         }
     }
@@ -91,20 +91,16 @@ impl Machine {
     pub(crate) fn has_unreported(&self, now: u64) -> bool {
         let has_changed = |notice: &Notice| match notice.is_active(now) {
             true => !notice.is_sent,
-            false => {
-                !self.has_old_agent
-                    && notice.reported_at.is_some()
-                    && notice.end_reported_at.is_none()
-            }
+            false => notice.reported_at.is_some() && notice.end_reported_at.is_none(),
         };
         self.faults.iter().any(|fault| fault.reported_at.is_none())
             || self.notices.iter().any(has_changed)
     }
 
     /// Builds a health report. XIDs and interruption notices are events, which an agent
-    /// sends once. An agent newer than release 0.2.0 also lists all current notices.
-    pub(crate) fn report(&mut self, now: u64, is_level_2: bool) -> ReportHealthRequest {
-        let checks_machine = is_level_2 && !self.has_old_agent && self.number % 2 == 1;
+    /// sends once. It also lists all current notices.
+    pub(crate) fn report(&mut self, now: u64) -> ReportHealthRequest {
+        let checks_machine = self.number % 2 == 1;
         let mut results = if checks_machine { self.machine_checks(now) } else { Vec::new() };
         let fails =
             if checks_machine { self.driver_unloaded_until > now } else { self.fails_check(now) };
@@ -134,17 +130,17 @@ impl Machine {
         }
         for notice in &mut self.notices {
             if notice.is_active(now) {
-                notices.push(notice.event(self.has_old_agent));
+                notices.push(notice.event());
                 if !std::mem::replace(&mut notice.is_sent, true) {
                     notice.reported_at.get_or_insert(now);
-                    events.push(notice.event(self.has_old_agent));
+                    events.push(notice.event());
                 }
-            } else if !self.has_old_agent {
+            } else {
                 notice.end_reported_at.get_or_insert(now);
             }
         }
         (self.reported_at, self.has_news) = (now, false);
-        let notices = (!self.has_old_agent).then_some(NoticeSet { events: notices });
+        let notices = Some(NoticeSet { events: notices });
         self.reported_failure = fails || !results.is_empty();
         self.is_failure_overridden &= self.reported_failure;
         results.push(check);
@@ -174,11 +170,11 @@ impl Machine {
 }
 
 impl Notice {
-    fn event(&self, is_from_old_agent: bool) -> HealthEvent {
+    fn event(&self) -> HealthEvent {
         let kind = if self.kind == NoticeKind::Reclaim { "reclaim" } else { "maintenance" };
         let mut metrics =
             vec![("notice", kind.to_owned()), ("notice_at", (self.at / SECOND).to_string())];
-        if self.kind == NoticeKind::Reboot && !is_from_old_agent {
+        if self.kind == NoticeKind::Reboot {
             metrics.push(("notice_kind", "reboot".to_owned()));
             metrics.push(("notice_until", ((self.at + MAINTENANCE_WINDOW) / SECOND).to_string()));
         }
