@@ -45,7 +45,7 @@ impl Fault for TwoVersions {
     }
 
     async fn inject(&mut self, cluster: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
-        let Some(other) = cluster.other_programs.first().cloned() else {
+        let Some(other) = cluster.other_program.clone() else {
             let why = "no second build is configured; pass one with --other-navarch";
             return Ok(InjectOutcome::Skipped(why.to_owned()));
         };

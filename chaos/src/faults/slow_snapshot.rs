@@ -18,7 +18,7 @@ use crate::{
 /// More entries than a replica keeps behind its snapshot.
 const ENTRIES: usize = 13_000;
 const SNAPSHOT_EVERY: u64 = 1_000;
-/// How long the transfer takes. Up to 0.4.1, it started again after a minute.
+/// How long the transfer takes: longer than a minute, so that a fixed timeout would show.
 const TRANSFER_SECONDS: u64 = 70;
 /// The timeout for the snapshot's arrival. A new leader sends it again from the start.
 const LIMIT: Duration = Duration::from_secs(3 * TRANSFER_SECONDS);

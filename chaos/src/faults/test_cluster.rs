@@ -21,9 +21,9 @@ pub struct TestCluster {
     pub group: Group,
     /// The random number generator that faults use.
     pub rng: SharedRng,
-    /// Other builds for mixed-version groups, in the order in which a group upgrades to them.
-    pub other_programs: Vec<PathBuf>,
-    /// The binary that the group started with, or that last raised its feature level.
+    /// The other build of a mixed-version group.
+    pub other_program: Option<PathBuf>,
+    /// The binary that the group started with.
     pub program: PathBuf,
     /// The directory whose files determine at which controller steps a replica crashes, or `None`
     /// if crash injection is disabled.

@@ -2,8 +2,8 @@ use std::time::Duration;
 
 use async_trait::async_trait;
 use navarch_client::{
-    CallOptions, Client,
-    rpc::{GetLevel, IssueCommand, ListCommands},
+    Client,
+    rpc::{IssueCommand, ListCommands},
 };
 use navarch_proto::api::{self, CommandState, NodeCommandType, NodeStatus};
 
@@ -38,7 +38,7 @@ struct OpenRepair {
 impl WorkInProgress {
     pub(crate) const NAME: &str = "work-in-progress";
 
-    /// The pools that this fault needs, using only configuration keys that every release supports.
+    /// The pools that this fault needs.
     /// With `auto_replace` off, a machine is not replaced after the cloud's interruption notice.
     pub(crate) const POOLS: &str = "  repaired:
     provider: cloud
@@ -63,7 +63,7 @@ impl Fault for WorkInProgress {
     }
 
     async fn inject(&mut self, cluster: &mut TestCluster) -> Result<InjectOutcome, ChaosError> {
-        if cluster.other_programs.is_empty() || !cluster.has_cloud {
+        if cluster.other_program.is_none() || !cluster.has_cloud {
             let why = "no fleet is being upgraded; use `navarch-chaos upgrade` with two builds";
             return Ok(InjectOutcome::Skipped(why.to_owned()));
         }
@@ -71,15 +71,6 @@ impl Fault for WorkInProgress {
         let [cordoned, noticed] = node_calls::running_nodes(host, &client, "kept").await?;
         issue(&client, &cordoned, NodeCommandType::Cordon).await?;
         let mut targets = vec![self.cordoned.insert(cordoned).clone()];
-        let options = CallOptions::within(LIMIT);
-        match client.call::<GetLevel>(api::GetLevelRequest::default(), &options).await {
-            // Navarch's first release does not implement `GetLevel`. It also lacks repairs and
-            // cloud interruption notices, so only the cordon is tested on it.
-            Err(error) if error.code() == tonic::Code::Unimplemented => {
-                return Ok(InjectOutcome::Injected(targets));
-            }
-            level => drop(level.map_err(ChaosError::call("read the feature level"))?),
-        }
         let repair = OpenRepair::start(cluster, &client).await?;
         targets.push(self.repair.insert(repair).agent.node_id.clone());
         node_calls::report_health(&client, &noticed, Some(node_calls::near_notice(host))).await?;

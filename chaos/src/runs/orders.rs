@@ -130,8 +130,7 @@ pub async fn orders(
     Ok(build_report(options, rate_takes, launched.unwrap_or(running), running, &ledger))
 }
 
-/// Waits for the pool to exist. A new replica group may have to raise its feature level before it
-/// applies the configuration that defines the pool.
+/// Waits for the pool to exist. A new group applies its configuration once it has a leader.
 async fn wait_for_pool(host: &Host, client: &Client) -> Result<(), ChaosError> {
     until(host, "creation of the pool", CALL_LIMIT, || async {
         get_pool(client).await.map(drop).map_err(|error| error.to_string())

@@ -121,7 +121,7 @@ fn cluster(host: &Host, group: Group, program: PathBuf, seed: u64) -> TestCluste
         host: host.clone(),
         group,
         rng: SharedRng::seeded(seed),
-        other_programs: Vec::new(),
+        other_program: None,
         program,
         crash_points: None,
         has_cloud: false,

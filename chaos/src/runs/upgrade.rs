@@ -23,9 +23,6 @@ pub struct UpgradeOptions {
     /// The binary of the release to upgrade from
     #[arg(long, value_name = "FILE", value_parser = named_program)]
     pub from: PathBuf,
-    /// The binary of a release to upgrade to on the way; repeat it for several, oldest first
-    #[arg(long, value_name = "FILE", value_parser = named_program)]
-    pub through: Vec<PathBuf>,
     /// Directory to write a run record to, for `navarch-chaos report`
     #[arg(long, value_name = "DIR")]
     pub record: Option<PathBuf>,
@@ -46,11 +43,10 @@ pub async fn upgrade(
     let machines = machines
         .map_err(|problem| ChaosError::Scenario { file: "upgrade.yaml".to_owned(), problem })?;
     let build = Build::of(&group.program).await;
-    let machines = repeated(&machines, options.through.len());
-    let other_programs = options.through.iter().chain([&group.program]).cloned().collect();
+    let other_program = Some(group.program.clone());
     let context = SuiteContext {
         group: GroupOptions { program: options.from.clone(), ..group },
-        other_programs,
+        other_program,
         shim: Err("this run does not inject disk or clock faults".to_owned()),
     };
     let mut report = SuiteReport::default();
@@ -58,32 +54,12 @@ pub async fn upgrade(
         let outcome = perform(host, &context, &scenario, scenario.seed).await?;
         report.violations.extend(problems(&outcome));
         if let Some(directory) = &options.record {
-            let builds = [&options.from].into_iter().chain(&options.through);
-            let builds: Vec<_> = builds.map(|one| one.display().to_string()).collect();
-            let command = format!("navarch-chaos upgrade --from {}", builds.join(" --through "));
+            let command = format!("navarch-chaos upgrade --from {}", options.from.display());
             outcome.record(command, &build).save(directory)?;
         }
         report.performances.push(outcome);
     }
     Ok(report)
-}
-
-/// Returns a scenario with `more` further upgrades. The work in progress lasts through all of them.
-fn repeated(once: &Scenario, more: usize) -> Scenario {
-    let mut all = once.clone();
-    for _ in 0..more {
-        for (index, step) in once.steps.iter().enumerate() {
-            if step.fault == WorkInProgress::NAME {
-                all.steps[index].lasts += once.length;
-            } else {
-                let mut step = step.clone();
-                step.at += all.length;
-                all.steps.push(step);
-            }
-        }
-        all.length += once.length;
-    }
-    all
 }
 
 /// Returns a copy of the upgrade scenario `machines` that runs client writes instead of launching

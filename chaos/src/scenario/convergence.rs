@@ -87,8 +87,8 @@ pub(super) async fn wait_for_convergence(
     })
 }
 
-/// Returns the IDs of the instances that were terminated in a scale-down. From feature level 2 on,
-/// the event log records the scale-down of an instance with a registered node as a node operation.
+/// Returns the IDs of the instances that were terminated in a scale-down. The
+/// event log records the scale-down of an instance with a registered node as a node operation.
 /// For those, the result has the node ID, which in the fake cloud equals the instance's cloud ID.
 fn scaled_down(events: &[api::FleetEvent]) -> Vec<String> {
     let direct = events

@@ -21,7 +21,7 @@ pub struct SuiteContext {
     /// The base options for each scenario's group.
     pub group: GroupOptions,
     /// Other builds for mixed-version groups, in the order in which a group upgrades to them.
-    pub other_programs: Vec<PathBuf>,
+    pub other_program: Option<PathBuf>,
     /// The preloaded library that injects disk and clock faults, or the reason why it is
     /// unavailable.
     pub shim: Result<Shim, String>,
@@ -43,7 +43,7 @@ pub(super) async fn set(
     let registers = scenario.load.as_ref().map_or(0, |load| load.registers);
     let quiet = RegisterFleet::new(FleetFile::quiet(), registers);
     let mut fleet = match &scenario.machines {
-        Some(machines) => fleet_file(machines, means.other_programs.is_empty()),
+        Some(machines) => fleet_file(machines, means.other_program.is_none()),
         None => quiet.file(),
     };
     let cloud = ["--boot-delay", "200ms", "--shutdown-delay", "200ms"].map(str::to_owned);
@@ -68,7 +68,7 @@ pub(super) async fn set(
         host: host.clone(),
         group,
         rng: SharedRng::seeded(seed),
-        other_programs: means.other_programs.clone(),
+        other_program: means.other_program.clone(),
         program,
         crash_points: has_crash_points.then_some(crash_points),
         has_cloud,

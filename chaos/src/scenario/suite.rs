@@ -71,11 +71,7 @@ pub async fn suite(
     if let Err(why) = &shim {
         eprintln!("SKIPPED: disk and clock faults: {why}");
     }
-    let context = SuiteContext {
-        group,
-        other_programs: options.other_navarch.iter().cloned().collect(),
-        shim,
-    };
+    let context = SuiteContext { group, other_program: options.other_navarch.clone(), shim };
     let (start, mut report) = (host.clock.now(), SuiteReport::default());
     for (file, scenario) in &scenarios {
         let end = host.clock.now().since(start) + scenario.length + OVERHEAD;

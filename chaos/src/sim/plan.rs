@@ -36,7 +36,7 @@ const MIN_GAP: Duration = Duration::from_secs(1);
 pub struct Plan {
     /// The faults, sorted by start time.
     pub faults: Vec<Fault>,
-    /// The time at which each replica is upgraded from a build that supports only feature level 0.
+    /// The time at which each replica is upgraded from a build that supports no newer level.
     /// Empty if all replicas start on the current build.
     pub upgrades: Vec<Duration>,
     /// The end of the fault phase, by which all faults are healed.

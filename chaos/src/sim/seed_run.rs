@@ -2,6 +2,7 @@ use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use navarch_fake_cloud::agents::{AgentOptions, SimulatedAgents};
 use navarch_host::{Clock, Mutex, SharedRng, planted::Bug};
+use navarch_store::OPERATING_LEVEL;
 use serde::{Deserialize, Serialize};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -93,7 +94,7 @@ pub fn run_seed(options: &SeedOptions) -> Result<SeedOutcome, ChaosError> {
         .map(|index| Replica::new(index, REPLICAS, folder.path(), &cloud_model, &trace))
         .collect();
     if !plan.upgrades.is_empty() {
-        replicas.iter().for_each(|replica| replica.set_feature_level(0));
+        replicas.iter().for_each(|replica| replica.set_feature_level(OPERATING_LEVEL));
     }
     let mut sim = simulation(options.seed, &replicas, &cloud_model, &trace);
     let (healed, healing) = watch::channel(false);

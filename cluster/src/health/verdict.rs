@@ -157,9 +157,8 @@ pub(super) fn successor(context: &Context, status: &GroupStatus) -> Option<Repli
     let voters = || status.replicas.iter().filter(|replica| replica.voter);
     let others = || voters().filter(|replica| Some(replica.id) != status.local);
     let is_fit = |replica: &&ReplicaStatus| {
-        // A replica of 0.3.0 reports nothing, and is the only choice during an upgrade.
         let Some(report) = context.health.report(replica.id.0, context.clock.now()) else {
-            return context.health.record(replica.id.0).has_answered;
+            return false;
         };
         let reached = others().filter(|other| report.reachable.contains(&other.id.0)).count();
         Duration::from_micros(report.sync_us) < LONGEST_SYNC / SUCCESSOR_SPEEDUP

@@ -81,20 +81,14 @@ pub(crate) fn encode_vote_request(
     }
 }
 
-/// Decodes a vote request. `own` is the receiving replica's vote. Earlier releases do not name the
-/// outgoing leader in a leadership transfer. The leader in `own` is then assumed, provided that its
-/// term directly precedes the candidate's term.
 pub(crate) fn decode_vote_request(
     call: &peer::VoteCall,
-    own: Vote,
 ) -> Result<VoteRequest<TypeConfig>, CodecError> {
     let vote = required_vote(call.vote.as_ref(), "vote request")?;
-    let is_next_term = own.leader_id.term.checked_add(1) == Some(vote.leader_id.term);
-    let implied = (call.leadership_transfer && is_next_term).then_some(own);
     Ok(VoteRequest {
         vote,
         last_log_id: call.last_log_id.as_ref().map(decode_log_id),
-        leadership_transfer_from: call.transferring_leader.as_ref().map(decode_vote).or(implied),
+        leadership_transfer_from: call.transferring_leader.as_ref().map(decode_vote),
     })
 }
 
@@ -128,18 +122,6 @@ mod tests {
     use super::*;
 
     #[test]
-    fn leadership_transfer_from_an_older_release_is_attributed_to_the_previous_terms_leader() {
-        let own = Vote::new_committed(4, 1);
-        for (term, leadership_transfer, expected) in
-            [(5, true, Some(own)), (5, false, None), (4, true, None), (6, true, None)]
-        {
-            let vote = Some(encode_vote(&Vote::new(term, 2)));
-            let call = peer::VoteCall { vote, leadership_transfer, ..Default::default() };
-            assert_eq!(decode_vote_request(&call, own).unwrap().leadership_transfer_from, expected);
-        }
-    }
-
-    #[test]
     fn vote_request_for_a_leadership_transfer_names_the_old_leader_and_sets_the_legacy_flag() {
         let request = VoteRequest {
             leadership_transfer_from: Some(Vote::new_committed(4, 1)),
@@ -147,6 +129,6 @@ mod tests {
         };
         let call = encode_vote_request(&request, peer::Envelope::default());
         assert!(call.leadership_transfer);
-        assert_eq!(decode_vote_request(&call, Vote::new_committed(4, 3)).unwrap(), request);
+        assert_eq!(decode_vote_request(&call).unwrap(), request);
     }
 }

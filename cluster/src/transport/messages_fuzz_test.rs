@@ -63,7 +63,7 @@ fn fuzz_peer_request_decoding_never_panics() {
     };
     Target::message("peer-vote").seed(vote.encode_to_vec()).check(|input| {
         if let Ok(call) = peer::VoteCall::decode(input) {
-            let _ = decode_vote_request(&call, crate::types::Vote::new_committed(2, 1));
+            let _ = decode_vote_request(&call);
         }
     });
 }

@@ -4,7 +4,7 @@ use futures::{Stream, StreamExt as _};
 use navarch_proto::peer::{self, peer_service_server::PeerService, read_index_reply};
 use openraft::{
     async_runtime::watch::WatchReceiver as _,
-    raft::{AppendError, TransferLeaderRequest, VoteRequest},
+    raft::{AppendError, TransferLeaderRequest},
 };
 use tokio::sync::mpsc;
 use tonic::{Request, Response, Status, Streaming};
@@ -132,7 +132,7 @@ impl PeerService for PeerPortService {
     ) -> Result<Response<peer::VoteReply>, Status> {
         let call = request.into_inner();
         let (_, running) = self.admit(call.envelope.as_ref())?;
-        let request = vote_request(&call, running)?;
+        let request = decode_vote_request(&call).map_err(malformed)?;
         let response = self.within(VOTE_TIMEOUT, running.raft.vote(request)).await?;
         Ok(Response::new(encode_vote_response(&response)))
     }
@@ -143,7 +143,7 @@ impl PeerService for PeerPortService {
     ) -> Result<Response<peer::VoteReply>, Status> {
         let call = request.into_inner();
         let (_, running) = self.admit(call.envelope.as_ref())?;
-        let request = vote_request(&call, running)?;
+        let request = decode_vote_request(&call).map_err(malformed)?;
         let response = self.within(VOTE_TIMEOUT, running.raft.pre_vote(request)).await?;
         Ok(Response::new(encode_vote_response(&response)))
     }
@@ -279,14 +279,6 @@ async fn first<T>(messages: &mut Streaming<T>) -> Result<T, Status> {
             "the peer replica closed the stream without sending a message",
         ))
     })
-}
-
-fn vote_request(
-    call: &peer::VoteCall,
-    running: &Running,
-) -> Result<VoteRequest<TypeConfig>, Status> {
-    let own = running.raft.server_metrics().borrow_watched().vote;
-    decode_vote_request(call, own).map_err(malformed)
 }
 
 fn malformed(error: CodecError) -> Status {

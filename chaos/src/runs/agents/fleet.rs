@@ -74,7 +74,7 @@ impl Fleet {
         };
         let (host, generators) = (host.clone(), Vec::new());
         let mut fleet = Self { host, plan, generators, group, idle_bytes: 0, scratch, _data: data };
-        fleet.wait_for("support for node secrets", |status| status.level > 0).await?;
+        fleet.wait_for("a leader", |status| status.level > 0).await?;
         fleet.idle_bytes = fleet.resident_bytes()?;
         Ok(fleet)
     }

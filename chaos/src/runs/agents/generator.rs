@@ -54,15 +54,12 @@ pub(super) struct Plan {
 impl Plan {
     /// Returns a client with the agent token and its own connections.
     pub(super) fn client(&self, host: &Host) -> Result<Client, ChaosError> {
-        let mut options = ClientOptions {
+        let options = ClientOptions {
             token: Some(self.security.agent_token.clone().into()),
             ca_file: Some(self.security.ca_file()),
             network: Arc::clone(&host.network),
             ..client_options(host.clock.clone(), Arc::clone(&host.spawner))
         };
-        if self.kind == AgentKind::Released {
-            options.keepalive = emulated::RELEASED_KEEPALIVE;
-        }
         let endpoints = match self.load_balancer {
             true => vec![format!("127.0.0.1:{BALANCER_PORT}")],
             false => self.replicas.iter().map(ToString::to_string).collect(),

@@ -6,7 +6,7 @@
 //! | `options` | the command-line options |
 //! | `fleet` | starts a group and its load generators |
 //! | `generator`, `network` | a process that runs agents, and its connections |
-//! | `emulated` | the calls of 0.2.0 agents and Go daemons |
+//! | `emulated` | the calls of Go daemons |
 //! | `sample` | counters of the replicas and generators |
 //! | `faults` | what happens during the measurement |
 //! | `overload` | agents that arrive faster than the replicas can admit them |

@@ -29,7 +29,7 @@ pub struct AgentsOptions {
     /// Kinds of agents to measure, separated by commas
     #[arg(long, value_enum, default_value = "current", value_delimiter = ',')]
     pub(super) kinds: Vec<AgentKind>,
-    /// A Navarch 0.2.0 binary to measure in alternating rounds as a baseline, with 0.2.0 agents
+    /// Another Navarch binary to measure in alternating rounds as a baseline
     #[arg(long, value_name = "FILE", value_parser = named_program)]
     pub(super) against: Option<PathBuf>,
     /// Other systems to measure, separated by commas; run tests/peers/install.sh first
@@ -61,9 +61,6 @@ fn duration(text: &str) -> Result<Duration, String> {
 pub(super) enum AgentKind {
     /// The real agent of this build
     Current,
-    /// An emulated 0.2.0 agent
-    #[value(name = "0.2.0")]
-    Released,
     /// An emulated daemon of the Go implementation; half use HTTP/1.1 and half use HTTP/2
     Go,
 }

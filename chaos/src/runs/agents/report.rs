@@ -114,7 +114,6 @@ pub(super) enum Subject {
 impl Subject {
     pub(super) fn baseline(self) -> Option<Self> {
         match self {
-            Self::Tested(AgentKind::Current) => Some(Self::Baseline(AgentKind::Released)),
             Self::Tested(kind) => Some(Self::Baseline(kind)),
             Self::Baseline(_) | Self::Peer(_) => None,
         }
@@ -129,14 +128,12 @@ impl Subject {
             (AgentKind::Current, Self::Peer(Peer::Nomad)) => &[(CpuMs, Some(1.0))],
             (AgentKind::Current, Self::Peer(Peer::Etcd)) => &[(CpuMs, None)],
             _ if self.baseline() != Some(other) => &[],
-            (AgentKind::Current, _) => &[
-                (CpuMs, Some(0.25)),
-                (MemoryKib, Some(0.7)),
+            _ => &[
+                (CpuMs, Some(1.1)),
+                (MemoryKib, Some(1.1)),
                 (CommandMs, Some(1.1)),
                 (XidMs, Some(1.1)),
             ],
-            (AgentKind::Released, _) => &[(CpuMs, Some(0.5))],
-            (AgentKind::Go, _) => &[(CpuMs, Some(0.7))],
         }
     }
 }
@@ -154,7 +151,6 @@ impl Series {
     pub(super) fn new(subject: Subject) -> Self {
         let agents = |kind| match kind {
             AgentKind::Current => "",
-            AgentKind::Released => ", 0.2.0 agents",
             AgentKind::Go => ", Go daemons",
         };
         let name = match subject {
@@ -313,7 +309,7 @@ mod tests {
         let last = good.clone().into_iter().chain(last_round.iter().copied()).collect();
         let series = [
             (Subject::Tested(AgentKind::Current), vec![good, last]),
-            (Subject::Baseline(AgentKind::Released), vec![[(CpuMs, 5.0)].into(); 2]),
+            (Subject::Baseline(AgentKind::Current), vec![[(CpuMs, 1.2)].into(); 2]),
         ];
         let series = series.map(|(subject, rounds)| Series { rounds, ..Series::new(subject) });
         let options = AgentsOptions::from_arg_matches(&matches).unwrap();

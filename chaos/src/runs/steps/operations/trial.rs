@@ -154,7 +154,7 @@ impl Trial<'_> {
     async fn launch(&self) -> Result<String, ChaosError> {
         let Self { host, client, cloud, .. } = self;
         // The pool may not exist yet, because a new replica group applies its configuration only
-        // after it has raised its feature level.
+        // once it has a leader.
         until(host, "creation of the pool", LIMIT, || async {
             let pools = group::pools(client).await.map_err(|error| error.to_string())?;
             if pools.is_empty() { Err("there is no pool".to_owned()) } else { Ok(()) }
