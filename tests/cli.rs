@@ -388,7 +388,7 @@ fn controller_benchmark_reports_timings_without_running_replicas() {
     let passes = result["passes"].as_array().unwrap();
     assert_eq!(passes[0]["controller"], "all");
     let names: Vec<_> = passes.iter().filter_map(|pass| pass["controller"].as_str()).collect();
-    for name in ["autoscaler", "provisioner", "lost-nodes", "replacer", "orphans", "digest"] {
+    for name in ["autoscaler", "provisioner", "lost-nodes", "operations", "orphans", "digest"] {
         assert!(names.contains(&name), "{names:?}");
     }
     assert!(passes.iter().all(|pass| pass["cpu_ms"].as_f64() > Some(0.0)), "{passes:?}");

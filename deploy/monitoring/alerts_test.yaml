@@ -24,7 +24,7 @@ tests:
       - {series: 'navarch_breaker_open{job="navarch",instance="r1",scope="fleet",name=""}', values: '0x20 stale _x5 0x227'}
       - {series: 'navarch_pool_target{job="navarch",instance="r1",pool="training"}', values: '8x20 stale _x5 8x227'}
       - {series: 'navarch_pool_size{job="navarch",instance="r1",pool="training"}', values: '8x20 stale _x5 7x8 8x219'}
-      - {series: 'navarch_controller_failed_steps{job="navarch",instance="r1",controller="replacer"}', values: '0x20 stale _x5 1x8 0x219'}
+      - {series: 'navarch_controller_failed_steps{job="navarch",instance="r1",controller="operations"}', values: '0x20 stale _x5 1x8 0x219'}
       - {series: 'navarch_health_policy_usable{job="navarch",instance="r1"}', values: '1x20 stale _x5 1x227'}
       - {series: 'navarch_log_sync_seconds{job="navarch",instance="r1"}', values: '0+0.1x20 stale _x5 0+0.1x227'}
       - {series: 'navarch_log_syncs_total{job="navarch",instance="r1"}', values: '0+50x20 stale _x5 0+50x227'}
@@ -347,12 +347,12 @@ tests:
               runbook_url: docs/runbook.md#a-disk-is-slow
       - {alertname: ManyLeaders, eval_time: 70m, exp_alerts: []}
 
-  # `replacer` fails only briefly, as during a provider outage.
+  # `operations` fails only briefly, as during a provider outage.
   - name: a controller fails
     interval: 1m
     input_series:
       - {series: 'navarch_controller_failed_steps{job="navarch",instance="r1",controller="terminator"}', values: '2x100'}
-      - {series: 'navarch_controller_failed_steps{job="navarch",instance="r1",controller="replacer"}', values: '1x20 0x80'}
+      - {series: 'navarch_controller_failed_steps{job="navarch",instance="r1",controller="operations"}', values: '1x20 0x80'}
     alert_rule_test:
       - {alertname: ControllerFails, eval_time: 29m, exp_alerts: []}
       - alertname: ControllerFails

@@ -19,7 +19,6 @@ pub(crate) fn hold(fleet: &FleetState, spec: &PoolSpec, now: LogTime) -> Option<
 mod tests {
     use std::sync::Arc;
 
-    use navarch_fleet::HIGHEST_LEVEL;
     use navarch_proto::fleet::{
         ApplyFleetSpec, Budget, FailInstance, FailureKind, ScalePool, proposal::Kind,
     };
@@ -31,38 +30,35 @@ mod tests {
 
     #[tokio::test(flavor = "current_thread")]
     async fn exhausted_cost_budget_allows_only_replacement_launches() {
-        for first_level in [HIGHEST_LEVEL, 0] {
-            let world = TestFleet::at_level(first_level, spec(vec![pool("a", 0, 10)]));
-            let scale = |target| {
-                let scale = ScalePool { pool: "a".to_owned(), target, ..ScalePool::default() };
-                world.accept(Kind::ScalePool(scale));
-            };
-            scale(3);
-            for id in ["i1", "i2", "i3"] {
-                world.running(id, "a");
-            }
-            world.raise_level_to(HIGHEST_LEVEL);
-            let budget = Budget { dollars_a_month: 10.0, at_percent: Vec::new(), hold: true };
-            let mut thrifty = pool("a", 0, 10);
-            thrifty.budget = Some(budget);
-            let spec = Some(spec(vec![thrifty]));
-            let apply = ApplyFleetSpec { spec, ..ApplyFleetSpec::default() };
-            world.accept(Kind::ApplyFleetSpec(apply));
-            world.advance(2 * 3_600).await;
-            scale(6);
-            let mut provisioner = Provisioner::new(Arc::clone(&world.providers));
-            let mut size = || {
-                (0..4).for_each(|_| drop(world.reconcile(&mut provisioner)));
-                world.fleet().pool_counts("a").size()
-            };
-            assert_eq!(size(), 3, "the pool must not grow");
-            assert!(world.fleet().pool("a").unwrap().held_reason.contains("budget"));
-            world.accept(Kind::FailInstance(FailInstance {
-                instance_id: "i1".to_owned(),
-                kind: FailureKind::Vanished.into(),
-                ..FailInstance::default()
-            }));
-            assert_eq!(size(), 3, "only the lost instance must be replaced");
+        let world = TestFleet::with_spec(spec(vec![pool("a", 0, 10)]));
+        let scale = |target| {
+            let scale = ScalePool { pool: "a".to_owned(), target, ..ScalePool::default() };
+            world.accept(Kind::ScalePool(scale));
+        };
+        scale(3);
+        for id in ["i1", "i2", "i3"] {
+            world.running(id, "a");
         }
+        let budget = Budget { dollars_a_month: 10.0, at_percent: Vec::new(), hold: true };
+        let mut thrifty = pool("a", 0, 10);
+        thrifty.budget = Some(budget);
+        let spec = Some(spec(vec![thrifty]));
+        let apply = ApplyFleetSpec { spec, ..ApplyFleetSpec::default() };
+        world.accept(Kind::ApplyFleetSpec(apply));
+        world.advance(2 * 3_600).await;
+        scale(6);
+        let mut provisioner = Provisioner::new(Arc::clone(&world.providers));
+        let mut size = || {
+            (0..4).for_each(|_| drop(world.reconcile(&mut provisioner)));
+            world.fleet().pool_counts("a").size()
+        };
+        assert_eq!(size(), 3, "the pool must not grow");
+        assert!(world.fleet().pool("a").unwrap().held_reason.contains("budget"));
+        world.accept(Kind::FailInstance(FailInstance {
+            instance_id: "i1".to_owned(),
+            kind: FailureKind::Vanished.into(),
+            ..FailInstance::default()
+        }));
+        assert_eq!(size(), 3, "only the lost instance must be replaced");
     }
 }

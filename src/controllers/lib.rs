@@ -19,12 +19,10 @@
 //! | `retention` | deletes old records and enforces expiry times |
 //! | `notify`, `ssh` | notification targets and observers; the SSH client |
 //! | `keyed_calls`, `periods`, `reasons`, `retries` | concurrent calls, intervals, limits and backoff |
-//! | `compat` | the rules of older feature levels |
 
 mod alert;
 mod breaker;
 mod check;
-mod compat;
 mod cost;
 mod instance;
 mod keyed_calls;
@@ -150,14 +148,6 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
         ),
         Box::new(Breaker::new(Arc::clone(liveness), missing_instances.clone())),
         Box::new(LostNodes::new(Arc::clone(liveness), missing_instances.clone())),
-        Box::new(
-            compat::replacement::replacer::Replacer::new(
-                Arc::clone(providers),
-                Arc::clone(liveness),
-            )
-            .aware_of(missing_instances.clone())
-            .with_schedulers(schedulers.clone()),
-        ),
         Box::new(scheduler::silences::Silences {
             providers: Arc::clone(providers),
             liveness: Arc::clone(liveness),

@@ -11,8 +11,6 @@ const NAME: &str = "retention";
 const SHORTEST_PERIOD: Duration = Duration::from_secs(1);
 /// Maximum interval between runs of the retention controller.
 const LONGEST_PERIOD: Duration = Duration::from_secs(60);
-/// How much later than it was planned a proposal may be applied, in milliseconds.
-const COMMIT_MARGIN_MS: u64 = 60_000;
 
 /// The controller that expires overdue commands, ends pauses that have expired, and deletes
 /// records past their retention period. It proposes only when something is due, so an idle fleet
@@ -53,8 +51,7 @@ impl Controller for Retention {
 fn plan(fleet: &FleetState, now: LogTime) -> Vec<Kind> {
     let is_due = |at: Option<LogTime>| at.is_some_and(|at| at <= now);
     let expire = is_due(fleet.next_command_deadline());
-    let drop_expired =
-        is_due(fleet.next_drop()) && !fleet.would_drop_hold(now.plus_ms(COMMIT_MARGIN_MS));
+    let drop_expired = is_due(fleet.next_drop());
     let expired = [
         expire.then_some(Kind::ExpireCommands(ExpireCommands {})),
         drop_expired.then_some(Kind::DropExpired(DropExpired {})),

@@ -1,4 +1,3 @@
-use navarch_fleet::HIGHEST_LEVEL;
 use navarch_proto::{
     api::{HealthStatus, NodeCommandType},
     fleet::{CordonNode, CreateOperation, DeclareLost, FailInstance, FailureKind, QueueCommand},
@@ -48,33 +47,22 @@ async fn queued_command_expires_at_its_deadline() {
 
 #[tokio::test(flavor = "current_thread")]
 async fn host_that_is_switched_off_keeps_its_cordon_and_its_fault() {
-    for level in [2, HIGHEST_LEVEL] {
-        let world = TestFleet::at_level(level, spec(vec![]));
-        let hosts = ["cordoned", "faulty", "in-repair", "plain"];
-        hosts.iter().for_each(|host| world.register(host, "z1", None));
-        let cordon = CordonNode { node_id: "cordoned".to_owned(), ..CordonNode::default() };
-        world.accept(Kind::CordonNode(cordon));
-        world.report("faulty", HealthStatus::Healthy, HealthStatus::Unhealthy);
-        let [node_id, cause, action] = ["in-repair", "operator", "reboot"].map(str::to_owned);
-        let repair = CreateOperation { node_id, cause, action, ..CreateOperation::default() };
-        world.accept(Kind::CreateOperation(repair));
-        for host in hosts {
-            let (node_id, node_revision) = (host.to_owned(), world.node(host).revision.0);
-            let lost = DeclareLost { node_id, node_revision, ..DeclareLost::default() };
-            world.accept(Kind::DeclareLost(lost));
-        }
-        let known = || hosts.map(|host| world.fleet().node(host).is_some());
-        world.advance(30 * 86_400).await;
-        world.reconcile(&mut Retention);
-        assert_eq!(known()[..3], [true; 3], "level {level}");
-        // The released rule of level 2 must not change, although the leader avoids it.
-        assert_eq!(world.fleet().would_drop_hold(world.store.log_time()), level == 2);
-        world.raise_level_to(HIGHEST_LEVEL);
-        world.reconcile(&mut Retention);
-        assert_eq!(
-            (known(), planned(&world)),
-            ([true, true, true, false], vec![]),
-            "level {level}"
-        );
+    let world = TestFleet::with_spec(spec(vec![]));
+    let hosts = ["cordoned", "faulty", "in-repair", "plain"];
+    hosts.iter().for_each(|host| world.register(host, "z1", None));
+    let cordon = CordonNode { node_id: "cordoned".to_owned(), ..CordonNode::default() };
+    world.accept(Kind::CordonNode(cordon));
+    world.report("faulty", HealthStatus::Healthy, HealthStatus::Unhealthy);
+    let [node_id, cause, action] = ["in-repair", "operator", "reboot"].map(str::to_owned);
+    let repair = CreateOperation { node_id, cause, action, ..CreateOperation::default() };
+    world.accept(Kind::CreateOperation(repair));
+    for host in hosts {
+        let (node_id, node_revision) = (host.to_owned(), world.node(host).revision.0);
+        let lost = DeclareLost { node_id, node_revision, ..DeclareLost::default() };
+        world.accept(Kind::DeclareLost(lost));
     }
+    let known = || hosts.map(|host| world.fleet().node(host).is_some());
+    world.advance(30 * 86_400).await;
+    world.reconcile(&mut Retention);
+    assert_eq!((known(), planned(&world)), ([true, true, true, false], vec![]));
 }

@@ -199,12 +199,11 @@ pub(crate) async fn restore_as(client: &Client, group: &mut Group, host: &Host, 
 /// Waits until every controller that changes the fleet has run after `at` and reported that it is
 /// paused in adopt mode, which follows a restore.
 async fn wait_for_paused_controllers(host: &Host, client: &Client, at: prost_types::Timestamp) {
-    const MOVERS: [&str; 8] = [
+    const MOVERS: [&str; 7] = [
         "autoscaler",
         "lost-nodes",
         "orphans",
         "provisioner",
-        "replacer",
         "scale-down",
         "stale-instances",
         "terminator",

@@ -48,7 +48,7 @@ pub(crate) struct EventsArguments {
     /// Only show events of this kind, such as node-lost
     #[arg(long)]
     kind: Option<String>,
-    /// Only show events by this actor, such as token:ada, controller:replacer or operator; the
+    /// Only show events by this actor, such as token:ada, controller:operations or operator; the
     /// prefix is optional
     #[arg(long)]
     actor: Option<String>,

@@ -6,7 +6,7 @@ use std::{
 use async_trait::async_trait;
 use navarch_analysis::{Problem, ProblemKind, last_known_problem, problems_with};
 use navarch_fleet::{
-    Alert, EventKind, Feature, FleetState, LogTime,
+    Alert, EventKind, FleetState, LogTime,
     limits::{MAX_ALERTS, MAX_ID_BYTES},
 };
 use navarch_host::Instant;
@@ -26,7 +26,7 @@ const NAME: &str = "alerts";
 const REWRITE_INTERVAL: Duration = Duration::from_secs(30);
 /// The maximum number of problems in one log entry.
 const BATCH: usize = 200;
-/// How long it takes to detect unrecorded problems again, under a new leader or after adopt mode.
+/// How long it takes to detect problems again after adopt mode.
 const DETECTED_WITHIN_MS: u64 = 180_000;
 
 /// The controller that records the problems that only the leader can detect, fires an alert once a
@@ -85,16 +85,13 @@ impl Alerts {
         }
         self.suspended.retain(|_, at| log_now < at.plus_ms(DETECTED_WITHIN_MS));
         self.suspended.extend(suspended_subjects(fleet, &all).map(|one| (one.clone(), log_now)));
-        steps.extend(alerts(fleet, &all, &due, &self.suspended, log_now));
+        steps.extend(alerts(fleet, &all, &due, &self.suspended));
         steps.extend(endings(fleet, &all, |subject| self.suspended.contains_key(subject), log_now));
         steps
     }
 
     /// Returns the entries that make the recorded problems equal to `detected`.
     fn records(&mut self, fleet: &FleetState, detected: &[Problem], now: Instant) -> Vec<Kind> {
-        if !fleet.supports(Feature::Problems) {
-            return Vec::new();
-        }
         let mut old: BTreeMap<_, _> =
             fleet.problem_records().map(|one| (one.key.as_str(), one)).collect();
         let may_rewrite = self.rewritten_at.is_none_or(|at| now.since(at) >= REWRITE_INTERVAL);
@@ -123,29 +120,25 @@ fn alerts(
     all: &[Problem],
     due: &BTreeSet<&str>,
     suspended: &BTreeMap<String, LogTime>,
-    now: LogTime,
 ) -> Vec<Kind> {
     let (alerting, quiet): (Vec<_>, Vec<_>) = all.iter().partition(|one| one.needs_alert());
     let present: BTreeSet<_> = alerting.iter().map(|one| one.key.as_str()).collect();
     let quiet: BTreeSet<_> = quiet.iter().map(|one| one.key.as_str()).collect();
-    let may_lack_parts = !fleet.supports(Feature::Problems)
-        && now < fleet.session().opened_at.plus_ms(DETECTED_WITHIN_MS);
-    let lasts = |key: &str| present.contains(key) || (may_lack_parts && Problem::is_combined(key));
     let is_undecided = |alert: &Alert| match Problem::is_combined(&alert.key) {
         _ if quiet.contains(&*alert.key) => false,
         true => !suspended.is_empty(),
         false => suspended.contains_key(&*alert.subject),
     };
-    let ended = fleet
-        .alerts()
-        .filter(|alert| alert.over.is_none() && !lasts(&alert.key) && !is_undecided(alert));
+    let ended = fleet.alerts().filter(|alert| {
+        alert.over.is_none() && !present.contains(&*alert.key) && !is_undecided(alert)
+    });
     let mut steps: Vec<_> = ended.map(|alert| resolve(alert)).collect();
     let is_new = |key: &String| due.contains(key.as_str()) && fleet.firing_since(key).is_none();
     for one in
         alerting.iter().filter(|one| !one.is_hidden && fleet.firing_since(&one.key).is_none())
     {
         if one.parts.iter().chain([&one.key]).any(is_new) {
-            steps.push(fire(fleet, one));
+            steps.push(fire(one));
         }
     }
     steps
@@ -165,16 +158,15 @@ fn suspended_subjects<'a>(
     suspended.map(|one| &one.subject)
 }
 
-fn fire(fleet: &FleetState, problem: &Problem) -> Kind {
+fn fire(problem: &Problem) -> Kind {
     let subject = if problem.subject.len() <= MAX_ID_BYTES { &problem.subject } else { "fleet" };
-    let severity = fleet.supports(Feature::Acknowledgments).then(|| problem.severity().name());
     Kind::RecordAlert(RecordAlert {
         key: problem.key.clone(),
         step: Step::Firing.into(),
         text: problem.alert_text(),
         subject: subject.to_owned(),
         of_end: false,
-        severity: severity.unwrap_or_default().to_owned(),
+        severity: problem.severity().name().to_owned(),
     })
 }
 
@@ -203,13 +195,11 @@ impl Controller for Alerts {
 
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
         let (mut report, fleet) = (Report::default(), leader.view().fleet);
-        if fleet.supports(Feature::Alerts) {
-            let (now, now_ms) = (leader.store().clock().now(), leader.now_ms());
-            let mut detected = leader.store().group_problems(&fleet, LogTime::from_ms(now_ms));
-            detected.extend(of_controllers(&fleet, &leader.failed_passes(), now_ms));
-            let steps = self.plan(&fleet, detected, now, LogTime::from_ms(now_ms));
-            let _ = leader.apply_steps(steps, &mut report).await;
-        }
+        let (now, now_ms) = (leader.store().clock().now(), leader.now_ms());
+        let mut detected = leader.store().group_problems(&fleet, LogTime::from_ms(now_ms));
+        detected.extend(of_controllers(&fleet, &leader.failed_passes(), now_ms));
+        let steps = self.plan(&fleet, detected, now, LogTime::from_ms(now_ms));
+        let _ = leader.apply_steps(steps, &mut report).await;
         report
     }
 }

@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use navarch_analysis::{Problem, ProblemKind, list_problems};
-use navarch_fleet::{HIGHEST_LEVEL, NodeState, Scope};
+use navarch_fleet::{NodeState, Scope};
 use navarch_proto::{
     api::ControllerReport,
     fleet::{NotifierSpec, PausePool, SlurmSpec, proposal::Kind},
@@ -57,8 +57,8 @@ pub(super) async fn standalone() -> Fixture {
     fleet
 }
 
-async fn with_slurm(level: u32) -> (Fixture, Arc<ScriptedScheduler>) {
-    let mut fleet = Fixture::at_level(level, |_| {}).await;
+async fn with_slurm() -> (Fixture, Arc<ScriptedScheduler>) {
+    let mut fleet = Fixture::new().await;
     let slurm = Some(SlurmSpec { url: "http://slurm.example".to_owned(), ..Default::default() });
     let notifier = NotifierSpec { r#type: "slurm".to_owned(), slurm, ..Default::default() };
     fleet.configure(|spec| spec.settings.get_or_insert_default().notifier = Some(notifier));
@@ -128,26 +128,24 @@ async fn repair_in_a_paused_pool_is_a_problem_at_once_and_an_alert_after_an_hour
 
 #[tokio::test(flavor = "current_thread")]
 async fn unusable_scheduler_is_one_problem_that_survives_a_leader_change() {
-    for level in [2, HIGHEST_LEVEL] {
-        let (mut fleet, slurm) = with_slurm(level).await;
-        slurm.silence(true);
-        fleet.tick_for(240).await;
-        assert_eq!(fleet.alerts(), [""; 0], "a restart of the scheduler is no reason for a page");
-        for _ in 0..2 {
-            fleet.tick_for(90).await;
-            assert_eq!(fleet.listed_kinds(), [("scheduler", 0)]);
-            assert_eq!(fleet.world.events("alert"), ["alert-firing"]);
-            fleet.lead_with(&slurm);
-        }
-        slurm.silence(false);
-        fleet.tick_for(20).await;
-        assert_eq!((fleet.listed(), fleet.alerts()), (vec![], vec![]));
+    let (mut fleet, slurm) = with_slurm().await;
+    slurm.silence(true);
+    fleet.tick_for(240).await;
+    assert_eq!(fleet.alerts(), [""; 0], "a restart of the scheduler is no reason for a page");
+    for _ in 0..2 {
+        fleet.tick_for(90).await;
+        assert_eq!(fleet.listed_kinds(), [("scheduler", 0)]);
+        assert_eq!(fleet.world.events("alert"), ["alert-firing"]);
+        fleet.lead_with(&slurm);
     }
+    slurm.silence(false);
+    fleet.tick_for(20).await;
+    assert_eq!((fleet.listed(), fleet.alerts()), (vec![], vec![]));
 }
 
 #[tokio::test(flavor = "current_thread")]
 async fn pool_scoped_view_has_the_problem_of_a_shared_scheduler_without_its_error() {
-    let (mut fleet, slurm) = with_slurm(HIGHEST_LEVEL).await;
+    let (mut fleet, slurm) = with_slurm().await;
     slurm.silence(true);
     fleet.tick_for(20).await;
     assert!(fleet.listed()[0].text.contains("slurmctld"));
@@ -160,7 +158,7 @@ async fn pool_scoped_view_has_the_problem_of_a_shared_scheduler_without_its_erro
 
 #[tokio::test(flavor = "current_thread")]
 async fn cordon_that_the_scheduler_refuses_is_a_problem_until_it_is_accepted() {
-    let (mut fleet, slurm) = with_slurm(HIGHEST_LEVEL).await;
+    let (mut fleet, slurm) = with_slurm().await;
     slurm.refuse_writes(true);
     fleet.cordon(NODE, 0);
     for _ in 0..2 {
@@ -176,7 +174,7 @@ async fn cordon_that_the_scheduler_refuses_is_a_problem_until_it_is_accepted() {
 
 #[tokio::test(flavor = "current_thread")]
 async fn node_that_its_scheduler_cannot_use_is_not_ready_and_a_problem() {
-    let (mut fleet, slurm) = with_slurm(HIGHEST_LEVEL).await;
+    let (mut fleet, slurm) = with_slurm().await;
     slurm.leave("n1");
     fleet.tick_for(180).await;
     assert_eq!(fleet.world.fleet().node_state(&fleet.world.node(NODE), false), NodeState::NotReady);

@@ -4,8 +4,7 @@
 use std::collections::HashMap;
 
 use navarch_fleet::{
-    BreakerCounts, BreakerKey, BreakerScope, Feature, FleetState, Liveness as Heartbeat, LogTime,
-    Node,
+    BreakerCounts, BreakerKey, BreakerScope, FleetState, Liveness as Heartbeat, LogTime, Node,
 };
 use navarch_proto::fleet::Settings;
 
@@ -23,7 +22,7 @@ pub(crate) struct FailureRatios<'a> {
     pub(super) whole: Group,
     pools: HashMap<&'a str, Group>,
     zones: HashMap<ZoneName<'a>, Group>,
-    /// The node counts for each failure domain. Empty below feature level 2.
+    /// The node counts for each failure domain.
     pub(super) domains: Domains<'a>,
     /// Whether any node is sending heartbeats.
     pub(super) any_heartbeat: bool,
@@ -179,7 +178,7 @@ impl<'a> FailureRatios<'a> {
                 .or_insert_with(new)
                 .count(fleet, &one, now);
             failure_ratios.whole.count(fleet, &one, now);
-            if fleet.supports(Feature::Topology) && one.node.nearest_domain().is_some() {
+            if one.node.nearest_domain().is_some() {
                 let is_closed =
                     failure_ratios.wider_groups(one.node).any(|group| group.forced_closed);
                 domains::count(&mut failure_ratios.domains, fleet, one, is_closed, now);

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use navarch_agent_protocol::check_output::{CheckOutput, parse};
-use navarch_fleet::{CommandState, Feature, FleetState, LogTime, Node, NodeCommand};
+use navarch_fleet::{CommandState, FleetState, LogTime, Node, NodeCommand};
 use navarch_proto::{
     api::{ActiveCheck, CheckRun, CheckRunState, Measurement, Sweep},
     fleet::AdvanceSweep,
@@ -45,10 +45,7 @@ pub(super) fn advance(
         };
         match outcome {
             Some(new) if new.state() == CheckRunState::Running => change.start.push(run.number),
-            Some(new) => {
-                let wrong_values = new.wrong_values && fleet.supports(Feature::WrongValues);
-                change.results.push(CheckRun { number: run.number, wrong_values, ..new });
-            }
+            Some(new) => change.results.push(CheckRun { number: run.number, ..new }),
             None => {}
         }
     }

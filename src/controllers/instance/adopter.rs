@@ -2,7 +2,7 @@ use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use futures::future::join_all;
-use navarch_fleet::{EventKind, Feature, FleetState, InstanceState};
+use navarch_fleet::{EventKind, FleetState, InstanceState};
 use navarch_proto::fleet::{AdoptMachine, proposal::Kind};
 use navarch_provider::{Machine, labels};
 use navarch_store::leader::{Controller, LeaderSession, Report};
@@ -100,9 +100,7 @@ fn step(fleet: &FleetState, provider: &str, machine: &Machine) -> Step {
     }
     // A machine whose instance record is already closed is skipped, because importing it would
     // terminate it without a drain. The orphans controller drains and terminates it later.
-    if fleet.supports(Feature::Adoption)
-        && fleet.instance(&instance_id).is_some_and(|one| one.is_finished())
-    {
+    if fleet.instance(&instance_id).is_some_and(|one| one.is_finished()) {
         return Step::Nothing;
     }
     if let Some(known) = fleet.instance(&instance_id)
@@ -128,10 +126,7 @@ fn step(fleet: &FleetState, provider: &str, machine: &Machine) -> Step {
         zone: machine.zone.clone(),
         instance_type: machine.instance_type.clone(),
         price_per_hour: machine.price_per_hour,
-        created_ms: machine
-            .created_at_ms
-            .filter(|_| fleet.supports(Feature::Costs))
-            .unwrap_or_default(),
+        created_ms: machine.created_at_ms.unwrap_or_default(),
         by_operator: false,
     }))
 }

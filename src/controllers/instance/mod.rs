@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `ownership` | determines which provider a listed machine belongs to |
 //! | `terminator` | the controller that terminates failed and terminating instances |
+//! | `inherited` | checks the terminations that an earlier feature level decided |
 //! | `adopter` | the controller that creates records for unknown machines after a restore |
 //! | `launch` | launches instances until each pool reaches its target |
 //! | `bootstrap` | sets up new machines over SSH |
@@ -11,6 +12,7 @@
 
 pub(crate) mod adopter;
 pub(crate) mod bootstrap;
+mod inherited;
 pub(crate) mod launch;
 pub(crate) mod objections;
 pub(crate) mod orphan;

@@ -1,6 +1,6 @@
 //! Finds what has come up since Navarch requested a termination that the provider has not accepted.
 
-use navarch_fleet::{Cause, Feature, FleetState, Instance, LogTime, Occupancy};
+use navarch_fleet::{Cause, FleetState, Instance, LogTime, Occupancy};
 
 use crate::scheduler::schedulers::Schedulers;
 
@@ -14,8 +14,7 @@ pub(crate) fn of_operation(
     instance: &Instance,
     now: LogTime,
 ) -> Option<String> {
-    let node =
-        fleet.node_being_terminated(instance).filter(|_| fleet.supports(Feature::Effects))?;
+    let node = fleet.node_being_terminated(instance)?;
     let change = match node.operation()?.cause {
         // An orphan stays `terminating`, and the check of its work comes before each request.
         Cause::Orphan => return fleet.objection_to_termination(node, now),

@@ -7,7 +7,7 @@ use std::{
 use async_trait::async_trait;
 use navarch_config::ProviderType;
 use navarch_fleet::{
-    Cause, EventKind, Feature, FleetState, Instance, InstanceState, LogTime, ProviderName, Step,
+    Cause, EventKind, FleetState, Instance, InstanceState, LogTime, ProviderName, Step,
 };
 use navarch_host::Instant;
 use navarch_proto::fleet::{
@@ -18,7 +18,7 @@ use navarch_provider::{
 };
 use navarch_store::leader::{Controller, LeaderSession, Report};
 
-use super::objections;
+use super::{inherited, objections};
 use crate::{
     periods::{BUSY_PERIOD, IDLE_PERIOD},
     provider::{
@@ -56,6 +56,8 @@ pub(crate) struct Terminator {
     attempts: BTreeMap<String, TerminationAttempt>,
     /// When this controller first ran. It knows of every request since then.
     started_at: Option<LogTime>,
+    /// The instances whose pending termination an earlier feature level decided.
+    inherited: BTreeSet<String>,
 }
 
 #[derive(Clone, Copy)]
@@ -123,7 +125,26 @@ impl TerminationStatus {
 impl Terminator {
     pub(crate) fn new(providers: Arc<Providers>, schedulers: Schedulers) -> Self {
         let (calls, attempts) = (InFlightCalls::new(), BTreeMap::new());
-        Self { providers, schedulers, calls, attempts, started_at: None }
+        Self {
+            providers,
+            schedulers,
+            calls,
+            attempts,
+            started_at: None,
+            inherited: BTreeSet::new(),
+        }
+    }
+
+    /// Makes the inherited terminations revocable, before this leader's first attempt at each.
+    fn take_overs(&self, fleet: &FleetState) -> Vec<Kind> {
+        let untried = self.inherited.iter().filter(|id| !self.attempts.contains_key(*id));
+        untried
+            .filter_map(|id| fleet.instance(id))
+            .filter(|instance| {
+                instance.state == InstanceState::Terminating && !instance.is_revocable
+            })
+            .map(|instance| inherited::take_over(instance))
+            .collect()
     }
 
     /// Withdraws the terminations that the provider has refused, and that would not start now.
@@ -138,7 +159,11 @@ impl Terminator {
         let instances = instances.filter(|one| !self.calls.has(one) && !is_orphan(one));
         let mut pools = BTreeSet::new();
         let withdrawals = instances.filter_map(|instance| {
-            let why = objections::of_operation(fleet, instance, now)?;
+            let why = match self.inherited.contains(instance.id.as_str()) {
+                true => inherited::withdrawal_reason(fleet, instance),
+                false => None,
+            };
+            let why = why.or_else(|| objections::of_operation(fleet, instance, now))?;
             // Machines in maintenance return one by one, because the pool would remove another
             // machine in place of any that it does not need.
             let waits = objections::is_final(fleet, instance)
@@ -160,6 +185,8 @@ impl Terminator {
         let fleet = leader.view().fleet;
         let clock = leader.store().clock().clone();
         let until = clock.now() + PASS_TIMEOUT;
+        self.inherited
+            .retain(|id| fleet.instance(id).is_some_and(|one| inherited::is_pending(one)));
         let mut due = self.due(&fleet, clock.now());
         let opened_at = fleet.session().opened_at;
         let started_at = *self.started_at.get_or_insert(LogTime::from_ms(leader.now_ms()));
@@ -167,6 +194,7 @@ impl Terminator {
             let providers = Arc::clone(&self.providers);
             let provider_of = |name: &ProviderName| providers.get(&fleet, name.as_str());
             let (attempts, schedulers) = (&mut self.attempts, &self.schedulers);
+            let inherited = &self.inherited;
             self.calls.begin(&mut due, provider_of, |provider, instance| {
                 // A previous leader may already have sent the termination request.
                 let since = instance.state_since.plus_ms(millis(POLL_INTERVAL));
@@ -175,7 +203,9 @@ impl Terminator {
                 let first =
                     TerminationAttempt { not_before: clock.now(), missing_since: None, receipt };
                 let receipt = attempts.entry(instance.id.to_string()).or_insert(first).receipt;
-                terminate_and_check(leader.clone(), schedulers.clone(), provider, instance, receipt)
+                let is_inherited = inherited.contains(instance.id.as_str());
+                let (leader, schedulers) = (leader.clone(), schedulers.clone());
+                terminate_and_check(leader, schedulers, provider, instance, receipt, is_inherited)
             });
             let Some((instance, answer)) = self.calls.next(&clock, until).await else { break };
             self.conclude(leader, &instance, answer, report).await;
@@ -229,9 +259,8 @@ impl Terminator {
             Ok(TerminationStatus::Gone(ended_ms)) => Some(ended_ms),
             Ok(TerminationStatus::NotRequested) => {
                 let (fleet, now) = (leader.view().fleet, LogTime::from_ms(leader.now_ms()));
-                if let Some(why) =
-                    objections::without_operation(&fleet, &self.schedulers, instance, now)
-                {
+                let is_inherited = self.inherited.contains(id);
+                if let Some(why) = wait(&fleet, &self.schedulers, instance, is_inherited, now) {
                     report.fail(format!("the termination of instance {id} waits: {why}"));
                 }
                 None
@@ -254,7 +283,6 @@ impl Terminator {
             TerminationAttempt { not_before: now + pause, missing_since, receipt },
         );
         if let Some(ended_ms) = ended_ms {
-            let ended_ms = if leader.view().fleet.supports(Feature::Costs) { ended_ms } else { 0 };
             let record = RecordTermination { instance_id: id.to_owned(), ended_ms };
             let _ = leader.apply_steps([Kind::RecordTermination(record)], report).await;
         }
@@ -279,7 +307,11 @@ impl Controller for Terminator {
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
         let mut report = Report::default();
         let fleet = leader.view().fleet;
+        if self.started_at.is_none() {
+            self.inherited.extend(inherited::find(&fleet));
+        }
         let mut steps = terminate_failed(&fleet);
+        steps.extend(self.take_overs(&fleet));
         steps.extend(self.withdrawals(&fleet, LogTime::from_ms(leader.now_ms())));
         if leader.apply_steps(steps, &mut report).await.is_continue() {
             self.terminate_due(leader, &mut report).await;
@@ -304,6 +336,20 @@ fn terminate_failed(fleet: &FleetState) -> Vec<Kind> {
     with_machine.map(terminate).collect()
 }
 
+/// Returns why a termination waits, apart from the objections of its operation.
+fn wait(
+    fleet: &FleetState,
+    schedulers: &Schedulers,
+    instance: &Instance,
+    is_inherited: bool,
+    now: LogTime,
+) -> Option<String> {
+    if is_inherited && let Some(why) = inherited::objection(fleet, schedulers, instance, now) {
+        return Some(why);
+    }
+    objections::without_operation(fleet, schedulers, instance, now)
+}
+
 fn pause_after(error: &ProviderError) -> Duration {
     match error.conclusion() {
         RetryAdvice::Wait(pause) => pause.max(POLL_INTERVAL),
@@ -319,6 +365,7 @@ async fn terminate_and_check(
     provider: Result<Arc<RateLimitedProvider>, String>,
     instance: Arc<Instance>,
     receipt: Receipt,
+    is_inherited: bool,
 ) -> Result<TerminationStatus, ProviderError> {
     let provider = provider.map_err(ProviderError::Unreachable)?;
     // Only a confirmed launch can be terminating, and a confirmed launch always has a provider
@@ -345,7 +392,7 @@ async fn terminate_and_check(
     leader.check_lease().map_err(|error| ProviderError::Unreachable(error.to_string()))?;
     let (fleet, now) = (leader.view().fleet, LogTime::from_ms(leader.now_ms()));
     let objection = objections::of_operation(&fleet, &instance, now)
-        .or_else(|| objections::without_operation(&fleet, &schedulers, &instance, now));
+        .or_else(|| wait(&fleet, &schedulers, &instance, is_inherited, now));
     let unrequested = before.unwrap_or(TerminationStatus::Present).without_request(receipt);
     let is_under_way = receipt == Receipt::Accepted || before == Some(TerminationStatus::Begun);
     if objection.is_some() && !is_under_way {

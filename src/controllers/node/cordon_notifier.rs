@@ -226,7 +226,7 @@ fn announcement(fleet: &FleetState, event: &FleetEvent, node_id: &str) -> Option
     let kind = match event.kind.as_str() {
         kind if kind == EventKind::NodeCordoned.as_str() => AnnouncementKind::Cordon,
         kind if kind == EventKind::NodeUncordoned.as_str() => {
-            // Below feature level 2, a repair ends with this event even if an operator's cordon stays.
+            // The node may be cordoned again by the time of the announcement.
             match fleet.node(node_id).map(|node| node.administrative) {
                 Some(SchedulingState::Cordoned) => AnnouncementKind::Cordon,
                 Some(_) | None => AnnouncementKind::Uncordon,

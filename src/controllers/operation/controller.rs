@@ -27,9 +27,6 @@ pub(crate) struct Operations {
 
 impl Operations {
     fn plan(&self, fleet: &FleetState, now: Now, new_id: impl FnMut() -> String) -> Vec<Kind> {
-        if !fleet.has_operations() {
-            return Vec::new();
-        }
         let launches = LaunchPlanner::new(fleet, &self.providers, now.fleet);
         let breakers =
             BreakerCheck::new(fleet, &self.liveness, &self.missing_instances, now.fleet.as_ms());

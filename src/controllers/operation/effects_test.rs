@@ -45,7 +45,7 @@ fn refuse_terminations(fleet: &mut Fixture) {
 
 #[tokio::test(flavor = "current_thread")]
 async fn refused_termination_ends_no_job_for_a_fault_that_has_cleared() {
-    let mut fleet = with_witness(4, |pool| pool.repair = vec!["replace".to_owned()]).await;
+    let mut fleet = with_witness(|pool| pool.repair = vec!["replace".to_owned()]).await;
     refuse_terminations(&mut fleet);
     fail(&mut fleet, true).await;
     fleet.boot_requested().await;
@@ -62,7 +62,7 @@ async fn refused_termination_ends_no_job_for_a_fault_that_has_cleared() {
 
 #[tokio::test(flavor = "current_thread")]
 async fn withdrawn_termination_without_a_replacement_does_not_use_the_hourly_budget() {
-    let mut fleet = with_witness(4, |pool| {
+    let mut fleet = with_witness(|pool| {
         (pool.repair, pool.max_nodes) = (vec!["replace".to_owned()], 5);
     })
     .await;
@@ -81,7 +81,7 @@ async fn withdrawn_termination_without_a_replacement_does_not_use_the_hourly_bud
 
 #[tokio::test(flavor = "current_thread")]
 async fn new_leader_withdraws_a_termination_once_the_provider_shows_that_it_had_no_effect() {
-    let mut fleet = with_witness(4, |pool| pool.repair = vec!["replace".to_owned()]).await;
+    let mut fleet = with_witness(|pool| pool.repair = vec!["replace".to_owned()]).await;
     refuse_terminations(&mut fleet);
     fail(&mut fleet, true).await;
     fleet.boot_requested().await;
@@ -130,7 +130,7 @@ async fn refused_termination_is_withdrawn_and_not_repeated(
     #[case] stop: fn(&Fixture),
     #[case] expected: &str,
 ) {
-    let mut fleet = with_witness(4, |_| {}).await;
+    let mut fleet = with_witness(|_| {}).await;
     refuse_terminations(&mut fleet);
     fleet.event(NODE, xid(79, "replace", "")).await;
     fleet.run(600).await;
@@ -160,7 +160,7 @@ async fn lost_machine_waits_for_no_job_if_its_provider_confirms_that_it_is_off(
     #[case] answer: Option<MachineState>,
     #[case] expected: &str,
 ) {
-    let mut fleet = with_witness(4, |_| {}).await;
+    let mut fleet = with_witness(|_| {}).await;
     let providers = Arc::clone(&fleet.world.providers);
     fleet
         .controllers

@@ -9,8 +9,8 @@ use navarch_proto::{
 use crate::testing::fixture::{Fixture, NODE, xid};
 
 /// Returns a fleet in which a node whose agent collects evidence needs a repair.
-async fn faulty(level: u32, action: &str) -> Fixture {
-    let mut fleet = Fixture::at_level(level, |pool| pool.max_nodes = 5).await;
+async fn faulty(action: &str) -> Fixture {
+    let mut fleet = Fixture::with(|pool| pool.max_nodes = 5).await;
     fleet.register_with(&[("pool", "a"), (EVIDENCE_LABEL, "local")], NODE, "boot-1");
     fleet.event(NODE, xid(79, action, "m-i1-gpu1")).await;
     fleet.report(NODE, vec![]).await;
@@ -37,7 +37,7 @@ fn report(node: &str, request: Option<EvidenceRequest>, evidence: Evidence) -> K
 async fn repair_waits_for_evidence_until_two_minutes_after_the_fault(
     #[values("reset-gpu", "reboot", "replace")] action: &str,
 ) {
-    let mut fleet = faulty(3, action).await;
+    let mut fleet = faulty(action).await;
     let waited_ms = fleet.world.now_ms() - wanted(&fleet).unwrap().requested_ms;
     fleet.run(119 - waited_ms / 1_000).await;
     assert!(!has_acted(&fleet) && fleet.info(NODE).message.contains("evidence"));
@@ -47,7 +47,7 @@ async fn repair_waits_for_evidence_until_two_minutes_after_the_fault(
 
 #[tokio::test(flavor = "current_thread")]
 async fn failed_collection_ends_the_wait_and_does_not_escalate_the_repair() {
-    let mut fleet = faulty(3, "reset-gpu").await;
+    let mut fleet = faulty("reset-gpu").await;
     let request = wanted(&fleet);
     let partial = Evidence { summary: "é".repeat(5_000), ..Evidence::default() };
     let failed = Evidence { finished: true, error: "disk full".to_owned(), ..Evidence::default() };
@@ -84,10 +84,4 @@ async fn lost_agent_or_imminent_interruption_ends_the_wait(#[values(false, true)
     }
     fleet.run(130).await;
     assert!(has_acted(&fleet), "{:?}", fleet.info(NODE));
-}
-
-#[tokio::test(flavor = "current_thread")]
-async fn no_evidence_is_requested_below_feature_level_3() {
-    let fleet = faulty(2, "reboot").await;
-    assert_eq!((has_acted(&fleet), wanted(&fleet)), (true, None));
 }

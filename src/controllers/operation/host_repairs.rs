@@ -12,7 +12,7 @@ use navarch_store::leader::{Controller, LeaderSession, Report};
 
 use super::provider_steps::{self, Setback, owner};
 use crate::{
-    compat, periods::IDLE_PERIOD, provider::providers::Providers, scheduler::schedulers::Schedulers,
+    periods::IDLE_PERIOD, provider::providers::Providers, scheduler::schedulers::Schedulers,
 };
 
 /// The controller that reports faulty hosts to their providers and completes each repair once the
@@ -59,11 +59,7 @@ impl HostRepairs {
                 setback
             }
         };
-        let has_time = compat::host_repairs::retries_report(&fleet, command, leader.now_ms());
-        match setback {
-            Setback::CouldNotRun(_) if has_time => None,
-            setback => Some(provider_steps::record(&leader.view().fleet, command, setback)),
-        }
+        Some(provider_steps::record(&leader.view().fleet, command, setback))
     }
 
     async fn call_provider(
@@ -80,7 +76,7 @@ impl HostRepairs {
         let permitted = provider.acquire().await;
         // Recheck the drain: an operator may have uncordoned the node during the rate-limit wait,
         // and a host repair stops the machine.
-        if !is_wanted(&leader.view().fleet, command) {
+        if owner(&leader.view().fleet, command).is_none() {
             return Err(Setback::Refused(format!("node {} is not drained", node.id)));
         }
         let permit = self
@@ -95,11 +91,6 @@ impl HostRepairs {
         leader.crash_point("repair-host", "after");
         Ok(provider.record_retry_after(answer)?)
     }
-}
-
-fn is_wanted(fleet: &FleetState, command: &NodeCommand) -> bool {
-    compat::host_repairs::is_wanted(fleet, command)
-        .unwrap_or_else(|| owner(fleet, command).is_some())
 }
 
 fn fault(fleet: &FleetState, node: &Node, command: &NodeCommand) -> HostFault {

@@ -47,15 +47,9 @@ async fn lost_machine_is_removed_without_a_replacement_if_its_pool_is_above_its_
     }
 }
 
-#[rstest::rstest]
-#[case::fails(4, OperationState::Failed)]
-#[case::is_canceled_as_released(3, OperationState::Canceled)]
 #[tokio::test(flavor = "current_thread")]
-async fn repair_of_a_node_that_is_lost_before_its_verification(
-    #[case] level: u32,
-    #[case] end: OperationState,
-) {
-    let mut fleet = Fixture::at_level(level, |pool| {
+async fn repair_of_a_node_that_is_lost_before_its_verification_fails() {
+    let mut fleet = Fixture::with(|pool| {
         (pool.auto_replace, pool.repair) = (false, vec!["reset-gpu".to_owned()]);
     })
     .await;
@@ -66,7 +60,10 @@ async fn repair_of_a_node_that_is_lost_before_its_verification(
     fleet.run(60).await;
     let state = fleet.world.fleet();
     let last = state.finished_operations().next_back().unwrap();
-    assert_eq!((last.state, last.message.contains("has recovered")), (end, level < 4));
+    assert_eq!(
+        (last.state, last.message.contains("has recovered")),
+        (OperationState::Failed, false)
+    );
 }
 
 #[tokio::test(flavor = "current_thread")]

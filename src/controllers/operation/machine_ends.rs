@@ -1,7 +1,7 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use navarch_fleet::{EventKind, Feature, FleetState, LogTime, launch_options};
+use navarch_fleet::{EventKind, FleetState, LogTime, launch_options};
 use navarch_host::Instant;
 use navarch_proto::fleet::{RecordMachineEnd, proposal::Kind};
 use navarch_provider::{MachineEnd, ProviderError, labels};
@@ -63,7 +63,7 @@ fn limited_providers(fleet: &FleetState) -> BTreeSet<&str> {
         let limited = live.filter(|one| LIMITED.contains(&&*one.market));
         names.extend(limited.map(|one| one.provider.as_str()));
     }
-    names.retain(|name| fleet.supports(Feature::MachineTimes) && fleet.machines_at(name) > 0);
+    names.retain(|name| fleet.machines_at(name) > 0);
     names
 }
 

@@ -332,12 +332,9 @@ async fn machine_in_maintenance_is_removed_by_a_manual_scale_down_but_not_an_aut
     assert_eq!(fleet.progress(NODE), "scale-down drain running");
 }
 
-#[rstest::rstest]
 #[tokio::test(flavor = "current_thread")]
-async fn observe_mode_disrupts_no_node_and_skipped_actions_do_not_run_after_it_ends(
-    #[values(1, navarch_fleet::HIGHEST_LEVEL)] level: u32,
-) {
-    let mut fleet = Fixture::at_level(level, |_| {}).await;
+async fn observe_mode_disrupts_no_node_and_skipped_actions_do_not_run_after_it_ends() {
+    let mut fleet = Fixture::new().await;
     fleet.world.cloud().offer_restarts();
     observe(&fleet);
     fleet.lose(NODE).await;

@@ -291,7 +291,7 @@ async fn new_leader_does_not_take_the_idle_gpus_of_a_lost_node_for_the_end_of_it
 fn may_terminate(fleet: &Fixture) -> bool {
     let (node, now) = (fleet.world.node(NODE), LogTime::from_ms(fleet.world.now_ms()));
     let seen = fleet.schedulers.observe(&fleet.world.fleet(), &node, now);
-    if let Some(step) = conclude(&fleet.world.fleet(), &node, &seen, "free", now) {
+    if let Some(step) = conclude(&fleet.world.fleet(), &node, &seen, "free") {
         fleet.world.accept(step);
     }
     let state = fleet.world.fleet();

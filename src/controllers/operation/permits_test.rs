@@ -14,8 +14,8 @@ use rstest::rstest;
 use super::drain::drainer::Drainer;
 use crate::testing::fixture::{Fixture, HOUR, NODE, check};
 
-pub(super) async fn with_witness(level: u32, change: impl FnOnce(&mut PoolSpec)) -> Fixture {
-    let mut fleet = Fixture::at_level(level, change).await;
+pub(super) async fn with_witness(change: impl FnOnce(&mut PoolSpec)) -> Fixture {
+    let mut fleet = Fixture::with(change).await;
     fleet.register_with(&[("pool", "a"), (GPU_PROCESSES_LABEL, "true")], NODE, "boot-1");
     let drainer: Drainer = fleet.world.drainer();
     fleet.controllers.push(Box::new(drainer));
@@ -41,10 +41,9 @@ fn permit(fleet: &Fixture) -> CommandPermit {
     command_permit(&fleet.world.fleet(), &fleet.command(NODE).unwrap(), now).unwrap()
 }
 
-#[rstest]
 #[tokio::test(flavor = "current_thread")]
-async fn permit_to_end_a_job_ends_with_the_fault(#[values(3, 4)] level: u32) {
-    let mut fleet = with_witness(level, |_| {}).await;
+async fn permit_to_end_a_job_ends_with_the_fault() {
+    let mut fleet = with_witness(|_| {}).await;
     fail(&mut fleet, true).await;
     fleet.run(HOUR).await;
     fleet.report_processes(NODE, true).await;
@@ -61,7 +60,7 @@ async fn job_that_starts_after_a_command_for_a_free_node_is_shown_and_gets_its_t
     #[values(false, true)] ignores_gpu_processes: bool,
 ) {
     let workload = Workload { ignores_gpu_processes, ..Default::default() };
-    let mut fleet = with_witness(4, |pool| pool.workload = Some(workload)).await;
+    let mut fleet = with_witness(|pool| pool.workload = Some(workload)).await;
     fail(&mut fleet, false).await;
     assert_eq!(permit(&fleet), CommandPermit::IfIdle { may_be_blind: false, ends_wait: false });
     fleet.report_processes(NODE, true).await;
@@ -78,7 +77,7 @@ async fn job_that_starts_after_a_command_for_a_free_node_is_shown_and_gets_its_t
 
 #[tokio::test(flavor = "current_thread")]
 async fn job_that_a_pending_repair_will_end_is_shown_with_its_own_deadline() {
-    let mut fleet = with_witness(4, |_| {}).await;
+    let mut fleet = with_witness(|_| {}).await;
     fail(&mut fleet, true).await;
     let deadline = fleet.info(NODE).deadline.unwrap();
     fleet.run(HOUR).await;
@@ -89,23 +88,20 @@ async fn job_that_a_pending_repair_will_end_is_shown_with_its_own_deadline() {
     assert_eq!((&*info.message, info.deadline), (message, Some(deadline)));
 }
 
-#[rstest]
-#[case::from_the_command(4, 0)]
-#[case::from_the_deadline_as_released(3, HOUR / 60)]
 #[tokio::test(flavor = "current_thread")]
-async fn time_limit_of_a_repair_on_a_free_node_starts(#[case] level: u32, #[case] later: u64) {
+async fn time_limit_of_a_repair_on_a_free_node_starts_with_its_command() {
     let minutes = |fleet: &Fixture| {
         let command = fleet.command(NODE).unwrap();
         (command.deadline.as_ms() - command.issued_at.as_ms()).div_ceil(60_000)
     };
-    let mut fleet = with_witness(level, |_| {}).await;
+    let mut fleet = with_witness(|_| {}).await;
     fail(&mut fleet, false).await;
-    assert_eq!(minutes(&fleet), 15 + later);
+    assert_eq!(minutes(&fleet), 15);
     fleet.answer(NODE, "reset-gpu", "exit status: 1").await;
     fleet.run(1).await;
     fleet.report_processes(NODE, false).await;
     assert_eq!(fleet.progress(NODE), "fault reboot running");
-    assert_eq!(minutes(&fleet), 30 + later);
+    assert_eq!(minutes(&fleet), 30);
 }
 
 #[tokio::test(flavor = "current_thread")]
@@ -124,7 +120,7 @@ async fn agent_that_reports_no_processes_waits_until_the_leader_ends_the_wait() 
 
 #[tokio::test(flavor = "current_thread")]
 async fn reset_that_the_driver_refuses_at_the_deadline_gives_way_to_a_reboot_and_one_record() {
-    let mut fleet = with_witness(4, |_| {}).await;
+    let mut fleet = with_witness(|_| {}).await;
     fail(&mut fleet, true).await;
     fleet.run(HOUR).await;
     fleet.report_processes(NODE, true).await;
@@ -140,7 +136,7 @@ async fn reset_that_the_driver_refuses_at_the_deadline_gives_way_to_a_reboot_and
 
 #[tokio::test(flavor = "current_thread")]
 async fn refused_reset_gives_way_to_a_reboot_although_its_check_was_inconclusive_meanwhile() {
-    let mut fleet = with_witness(4, |_| {}).await;
+    let mut fleet = with_witness(|_| {}).await;
     fail(&mut fleet, true).await;
     fleet.run(HOUR).await;
     fleet.report_processes(NODE, true).await;

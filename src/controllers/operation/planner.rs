@@ -6,8 +6,8 @@ use navarch_analysis::{
     needs_refresh,
 };
 use navarch_fleet::{
-    Cause, Denial, Feature, FleetState, GPU_PARAMETER, Gate, GateRule, Instance, LogTime, Node,
-    Observed, Occupancy, Operation, RepairScope, Step, limits::MAX_REFRESHED, process_jobs,
+    Cause, Denial, FleetState, GPU_PARAMETER, Gate, GateRule, Instance, LogTime, Node, Observed,
+    Occupancy, Operation, RepairScope, Step, limits::MAX_REFRESHED, process_jobs,
 };
 use navarch_proto::api::JobRecord;
 use navarch_proto::fleet::{
@@ -22,7 +22,6 @@ use navarch_store::liveness::Liveness;
 use super::{drain::drains::gave_up, hand_overs};
 use crate::{
     breaker::breaker_check::BreakerCheck,
-    compat,
     instance::launch::launch_planner::LaunchPlanner,
     pool::spares::lender,
     reasons::truncate_reason,
@@ -178,12 +177,6 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         let Some(step) = operation.step().filter(|step| *step != Step::Check) else {
             return Ok(());
         };
-        if let Some(correction) =
-            compat::corrections::plan(self.fleet, self.schedulers, node, self.now)
-        {
-            self.steps.push(correction);
-            return Ok(());
-        }
         if self.is_being_exchanged(node, operation) {
             return Err(Delay::Brief(
                 "the machine is being exchanged for a spare machine from another pool".to_owned(),
@@ -216,9 +209,7 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
             _ => {}
         }
         let mut start = self.check(node, operation, step)?;
-        if self.fleet.supports(Feature::LeaderPlans) {
-            start.node_revision = node.revision.0;
-        }
+        start.node_revision = node.revision.0;
         if let (Step::ResetGpu, RepairScope::Gpu(uuid)) = (step, self.fleet.scope(node)) {
             start.gpu_uuid = uuid;
         }
@@ -239,11 +230,11 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
     /// Returns the processes that a scale-down ends although they do not count as work, so that their
     /// owners can learn of it.
     fn idle_processes(&self, node: &Node) -> Vec<JobRecord> {
-        let report = self.liveness.witnesses().processes(node.number).filter(|(report, _)| {
-            report.in_use
-                && self.fleet.supports(Feature::Effects)
-                && self.fleet.has_agent_witness(node)
-        });
+        let report = self
+            .liveness
+            .witnesses()
+            .processes(node.number)
+            .filter(|(report, _)| report.in_use && self.fleet.has_agent_witness(node));
         report.map_or_default(|(report, _)| process_jobs(&report.processes))
     }
 
@@ -284,16 +275,12 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
             return Ok(());
         }
         match self.schedulers.of_any(self.fleet, node.pool.as_ref(), self.now.as_ms()) {
-            SchedulerAnswer::NoScheduler => Ok(()),
+            SchedulerAnswer::NoScheduler | SchedulerAnswer::Fresh(_) => Ok(()),
             SchedulerAnswer::NotYet => {
                 Err("waiting for the first poll of the workload scheduler".to_owned())
             }
             SchedulerAnswer::Silent(error) => {
                 Err(format!("it is unknown which nodes the scheduler can use ({error})"))
-            }
-            SchedulerAnswer::Fresh(view) => {
-                compat::operations::drain_wait(self.fleet, &view, node, operation)
-                    .map_or(Ok(()), Err)
             }
         }
     }
@@ -303,7 +290,7 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         if step == Step::ResetGpu
             && let SchedulerAnswer::Fresh(view) =
                 self.schedulers.of_any(self.fleet, node.pool.as_ref(), self.now.as_ms())
-            && let Some(wait) = view.reset_wait(self.fleet, node)
+            && let Some(wait) = view.reset_wait(node)
         {
             return Err(Delay::Brief(wait));
         }
@@ -338,23 +325,8 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
             }
             Witness::Idle | Witness::Unspecified => return None,
         };
-        let skip = self.with_evidence(advance(operation, Change::Skip, &reason), &clearance);
-        self.fleet
-            .supports(Feature::Occupancy)
-            .then_some(AdvanceOperation { jobs: Vec::new(), ..skip })
-    }
-
-    /// Adds a clearance to a proposal.
-    fn with_evidence(&self, proposal: AdvanceOperation, clearance: &Clearance) -> AdvanceOperation {
-        if let Some(witness) = compat::operations::fixed_witness(self.fleet) {
-            return AdvanceOperation { witness: witness.into(), ..proposal };
-        }
-        AdvanceOperation {
-            witness: clearance.witness().into(),
-            observed_ms: clearance.observed_at().as_ms(),
-            jobs: clearance.jobs().to_vec(),
-            ..proposal
-        }
+        let skip = with_evidence(advance(operation, Change::Skip, &reason), &clearance);
+        Some(AdvanceOperation { jobs: Vec::new(), ..skip })
     }
 
     /// Checks whether the safety rules and the leader's own observations allow `step`. Returns the
@@ -380,7 +352,7 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         };
         let start = self.start(node, operation, step, &seen)?;
         let start = match clearance {
-            Some(clearance) => self.with_evidence(start, &clearance),
+            Some(clearance) => with_evidence(start, &clearance),
             None => start,
         };
         self.await_safeguards(node, operation).map(|()| start)
@@ -561,5 +533,15 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         let request = self.launches.request(spec, &(self.new_id)(), placement)?;
         *room = room.saturating_sub(1);
         Ok(Ok(request))
+    }
+}
+
+/// Adds a clearance to a proposal.
+fn with_evidence(proposal: AdvanceOperation, clearance: &Clearance) -> AdvanceOperation {
+    AdvanceOperation {
+        witness: clearance.witness().into(),
+        observed_ms: clearance.observed_at().as_ms(),
+        jobs: clearance.jobs().to_vec(),
+        ..proposal
     }
 }

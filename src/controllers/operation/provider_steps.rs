@@ -1,4 +1,4 @@
-use navarch_fleet::{Feature, FleetState, NodeCommand, Operation};
+use navarch_fleet::{FleetState, NodeCommand, Operation};
 use navarch_proto::{
     api::CommandResult,
     fleet::{AcknowledgeCommand, advance_operation::Change, proposal::Kind},
@@ -46,14 +46,14 @@ pub(super) fn owner<'a>(fleet: &'a FleetState, command: &NodeCommand) -> Option<
     (operation.command.as_ref() == Some(&command.id)).then_some(operation)
 }
 
-/// Records that a provider did not start a repair. Below feature level 2, the repair always fails.
+/// Records that a provider did not start a repair.
 pub(super) fn record(fleet: &FleetState, command: &NodeCommand, setback: Setback) -> Kind {
     let (error, could_not_run) = match (setback, owner(fleet, command)) {
         (Setback::Refused(reason), Some(operation)) => {
             return Kind::AdvanceOperation(advance(operation, Change::Skip, &reason));
         }
         (Setback::Refused(reason), None) => (reason, false),
-        (Setback::CouldNotRun(reason), _) => (reason, fleet.supports(Feature::CouldNotRun)),
+        (Setback::CouldNotRun(reason), _) => (reason, true),
     };
     Kind::AcknowledgeCommand(AcknowledgeCommand {
         could_not_run,

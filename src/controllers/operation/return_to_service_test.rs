@@ -1,6 +1,6 @@
 //! Tests of what Navarch does in a scheduler so that it can use a repaired node again.
 
-use navarch_fleet::{HIGHEST_LEVEL, InstanceState};
+use navarch_fleet::InstanceState;
 use navarch_proto::api::NodeStatus;
 use navarch_scheduler::{DevicePlugin, LiftableCordon, SchedulerNode};
 
@@ -10,7 +10,7 @@ use crate::testing::fixture::{HOUR, NODE, xid};
 const OLD_MS: u64 = 86_400_000;
 
 async fn cluster() -> Cluster {
-    Cluster::new(HIGHEST_LEVEL, true, |_| {}).await
+    Cluster::new(true, |_| {}).await
 }
 
 impl Cluster {
@@ -63,7 +63,7 @@ impl Cluster {
 #[tokio::test(flavor = "current_thread")]
 async fn health_check_drain_ends_once_with_the_verified_repair() {
     for drained_for in [10, 2 * JOIN_TIMEOUT] {
-        let mut cluster = Cluster::new(HIGHEST_LEVEL, true, |pool| {
+        let mut cluster = Cluster::new(true, |pool| {
             (pool.auto_replace, pool.repair) = (false, vec!["reboot".to_owned()]);
         })
         .await;
@@ -207,13 +207,12 @@ async fn device_plugin_keeps_withholding_a_gpu_until_its_repair_is_verified() {
 #[tokio::test(flavor = "current_thread")]
 async fn refused_reset_leads_to_a_reboot_only_if_the_gpu_is_in_use_and_reboots_are_allowed() {
     let in_use = "not run: In use by another client";
-    for (level, error, reboots, next) in [
-        (HIGHEST_LEVEL, in_use, true, "reboot"),
-        (HIGHEST_LEVEL, in_use, false, "reset-gpu"),
-        (HIGHEST_LEVEL, "not run: no such program", true, "reset-gpu"),
-        (2, in_use, true, "reset-gpu"),
+    for (error, reboots, next) in [
+        (in_use, true, "reboot"),
+        (in_use, false, "reset-gpu"),
+        ("not run: no such program", true, "reset-gpu"),
     ] {
-        let mut cluster = Cluster::new(level, true, |pool| {
+        let mut cluster = Cluster::new(true, |pool| {
             pool.repair = vec!["reset-gpu".to_owned()];
             pool.repair.extend(reboots.then(|| "reboot".to_owned()));
         })

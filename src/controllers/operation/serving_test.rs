@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use navarch_fleet::{HIGHEST_LEVEL, InstanceState};
+use navarch_fleet::InstanceState;
 use navarch_proto::{
     api::{NodeStatus, StartRolloutRequest},
     fleet::{
@@ -32,12 +32,8 @@ pub(super) struct Cluster {
 
 impl Cluster {
     /// If `must_join` is false, the pool has no `workload` block.
-    pub(super) async fn new(
-        level: u32,
-        must_join: bool,
-        change: impl FnOnce(&mut PoolSpec),
-    ) -> Self {
-        let fleet = Fixture::at_level(level, |pool| {
+    pub(super) async fn new(must_join: bool, change: impl FnOnce(&mut PoolSpec)) -> Self {
+        let fleet = Fixture::with(|pool| {
             (pool.replace_at_once_percent, pool.replace_per_hour_percent) = (100, 100);
             let slurm =
                 Some(SlurmSpec { url: "http://slurm.example".into(), ..Default::default() });
@@ -111,7 +107,7 @@ impl Cluster {
 #[tokio::test(flavor = "current_thread")]
 async fn canary_fails_if_the_scheduler_cannot_use_it_and_passes_after_a_successful_retry() {
     for must_join in [true, false] {
-        let mut cluster = Cluster::new(HIGHEST_LEVEL, must_join, |_| {}).await;
+        let mut cluster = Cluster::new(must_join, |_| {}).await;
         cluster.fleet.start(request("reboot", 1)).await.unwrap();
         cluster.change_leader();
         cluster.reboot(NODE, 0).await;
@@ -143,7 +139,7 @@ async fn repair_after_which_the_scheduler_cannot_use_the_node_does_not_succeed()
     for (must_join, next) in
         [(true, "fault launch-replacement running"), (false, "fault verify blocked")]
     {
-        let mut cluster = Cluster::new(HIGHEST_LEVEL, must_join, |_| {}).await;
+        let mut cluster = Cluster::new(must_join, |_| {}).await;
         cluster.fleet.event(NODE, xid(79, "reboot", "m-i1-gpu0")).await;
         let repair = cluster.fleet.operation(NODE).unwrap().id;
         cluster.reboot(NODE, 0).await;
@@ -157,7 +153,7 @@ async fn repair_after_which_the_scheduler_cannot_use_the_node_does_not_succeed()
 
 #[tokio::test(flavor = "current_thread")]
 async fn verification_is_blocked_instead_of_failed_while_the_scheduler_does_not_answer() {
-    let mut cluster = Cluster::new(HIGHEST_LEVEL, true, |_| {}).await;
+    let mut cluster = Cluster::new(true, |_| {}).await;
     cluster.fleet.start(request("reboot", 1)).await.unwrap();
     cluster.run(30).await;
     cluster.slurm.silence(true);
@@ -171,9 +167,8 @@ async fn verification_is_blocked_instead_of_failed_while_the_scheduler_does_not_
 
 #[tokio::test(flavor = "current_thread")]
 async fn node_that_the_scheduler_cannot_use_counts_against_max_unavailable() {
-    for (level, must_join) in [(2, true), (2, false), (HIGHEST_LEVEL, true), (HIGHEST_LEVEL, false)]
-    {
-        let mut cluster = Cluster::new(level, must_join, |_| {}).await;
+    for must_join in [true, false] {
+        let mut cluster = Cluster::new(must_join, |_| {}).await;
         cluster.offer("m-i5", 1);
         cluster.run(10).await;
         let node_ids = (1..=4).map(|number| format!("m-i{number}")).collect();
@@ -181,68 +176,47 @@ async fn node_that_the_scheduler_cannot_use_counts_against_max_unavailable() {
         cluster.fleet.start(reboot).await.unwrap();
         cluster.run(120).await;
         let others = &cluster.statuses()[..4];
-        assert_eq!(others, [NodeStatus::Active; 4], "level {level}");
+        assert_eq!(others, [NodeStatus::Active; 4]);
         cluster.offer("m-i5", 2);
         cluster.run(30).await;
-        assert_eq!(cluster.active(), 4, "level {level}");
-    }
-}
-
-#[tokio::test(flavor = "current_thread")]
-async fn leader_stops_a_rollout_after_a_useless_canary_before_the_level_rises() {
-    for must_join in [true, false] {
-        let mut cluster = Cluster::new(2, must_join, |_| {}).await;
-        cluster.fleet.start(request("reboot", 1)).await.unwrap();
-        cluster.reboot(NODE, 0).await;
-        cluster.run(300).await;
-        assert_eq!(cluster.active(), 5);
-        let message = cluster.fleet.info("m-i2").message;
-        assert!(message.contains("out of service for other reasons (m-i1)"), "{message}");
+        assert_eq!(cluster.active(), 4);
     }
 }
 
 #[tokio::test(flavor = "current_thread")]
 async fn working_node_is_kept_if_its_replacement_never_joins_the_scheduler() {
-    for level in [2, HIGHEST_LEVEL] {
-        let mut cluster = Cluster::new(level, false, |_| {}).await;
-        cluster.fleet.start(request("replace", 1)).await.unwrap();
-        let new = cluster.boot().await;
-        cluster.run(JOIN_TIMEOUT + 60).await;
-        assert_eq!(cluster.active(), 5, "level {level}");
-        if level == HIGHEST_LEVEL {
-            assert_eq!(cluster.fleet.picture(), "paused fpppp");
-            assert!(cluster.fleet.rollout().message.contains("no node that matches the machine"));
-            assert_eq!(cluster.fleet.instance_state(&new), InstanceState::Failed);
-        }
-    }
+    let mut cluster = Cluster::new(false, |_| {}).await;
+    cluster.fleet.start(request("replace", 1)).await.unwrap();
+    let new = cluster.boot().await;
+    cluster.run(JOIN_TIMEOUT + 60).await;
+    assert_eq!(cluster.active(), 5);
+    assert_eq!(cluster.fleet.picture(), "paused fpppp");
+    assert!(cluster.fleet.rollout().message.contains("no node that matches the machine"));
+    assert_eq!(cluster.fleet.instance_state(&new), InstanceState::Failed);
 }
 
 #[tokio::test(flavor = "current_thread")]
 async fn rollout_without_surge_stops_after_one_machine_that_never_joins_the_scheduler() {
-    for level in [2, HIGHEST_LEVEL] {
-        let mut cluster = Cluster::new(level, false, |_| {}).await;
-        let replace = StartRolloutRequest { max_surge: "0".to_owned(), ..request("replace", 1) };
-        cluster.fleet.start(replace).await.unwrap();
-        cluster.run(30).await;
-        let ended = RecordTermination { instance_id: "i1".to_owned(), ..Default::default() };
-        cluster.fleet.world.accept(Kind::RecordTermination(ended));
-        cluster.run(10).await;
-        if level == HIGHEST_LEVEL {
-            cluster.change_leader();
-        }
-        cluster.fleet.world.order("i6", "a");
-        let new = cluster.boot().await;
-        cluster.run(300).await;
-        assert_eq!(cluster.active(), 4, "level {level}");
-        cluster.join(&new);
-        cluster.run(20).await;
-        assert_eq!(cluster.active(), 3, "level {level}");
-    }
+    let mut cluster = Cluster::new(false, |_| {}).await;
+    let replace = StartRolloutRequest { max_surge: "0".to_owned(), ..request("replace", 1) };
+    cluster.fleet.start(replace).await.unwrap();
+    cluster.run(30).await;
+    let ended = RecordTermination { instance_id: "i1".to_owned(), ..Default::default() };
+    cluster.fleet.world.accept(Kind::RecordTermination(ended));
+    cluster.run(10).await;
+    cluster.change_leader();
+    cluster.fleet.world.order("i6", "a");
+    let new = cluster.boot().await;
+    cluster.run(300).await;
+    assert_eq!(cluster.active(), 4);
+    cluster.join(&new);
+    cluster.run(20).await;
+    assert_eq!(cluster.active(), 3);
 }
 
 #[tokio::test(flavor = "current_thread")]
 async fn manual_replacement_is_blocked_while_it_is_unknown_whether_the_new_machine_has_joined() {
-    let mut cluster = Cluster::new(HIGHEST_LEVEL, false, |_| {}).await;
+    let mut cluster = Cluster::new(false, |_| {}).await;
     let [node_id, cause, action] = [NODE, "operator", "replace"].map(str::to_owned);
     let replace = CreateOperation { node_id, cause, action, ..Default::default() };
     cluster.fleet.world.accept(Kind::CreateOperation(replace));
@@ -259,7 +233,7 @@ async fn manual_replacement_is_blocked_while_it_is_unknown_whether_the_new_machi
 
 #[tokio::test(flavor = "current_thread")]
 async fn node_that_never_joined_the_scheduler_and_need_not_is_serving() {
-    let mut cluster = Cluster::new(HIGHEST_LEVEL, false, |_| {}).await;
+    let mut cluster = Cluster::new(false, |_| {}).await;
     cluster.fleet.scale(6);
     cluster.fleet.world.order("i6", "a");
     let outsider = cluster.boot().await;
@@ -271,7 +245,7 @@ async fn node_that_never_joined_the_scheduler_and_need_not_is_serving() {
 #[tokio::test(flavor = "current_thread")]
 async fn spare_covers_a_node_for_as_long_as_the_scheduler_cannot_use_it() {
     for must_join in [true, false] {
-        let mut cluster = Cluster::new(HIGHEST_LEVEL, must_join, |pool| pool.spares = 1).await;
+        let mut cluster = Cluster::new(must_join, |pool| pool.spares = 1).await;
         cluster.fleet.scale(4);
         cluster.run(20).await;
         let is_spare =
@@ -289,7 +263,7 @@ async fn spare_covers_a_node_for_as_long_as_the_scheduler_cannot_use_it() {
 
 #[tokio::test(flavor = "current_thread")]
 async fn new_machine_becomes_a_spare_before_it_joins_the_scheduler() {
-    let mut cluster = Cluster::new(HIGHEST_LEVEL, true, |pool| pool.spares = 1).await;
+    let mut cluster = Cluster::new(true, |pool| pool.spares = 1).await;
     cluster.fleet.world.order("i6", "a");
     let new = cluster.boot().await;
     assert!(cluster.fleet.world.node(&new).spare_since.is_some());
@@ -298,7 +272,7 @@ async fn new_machine_becomes_a_spare_before_it_joins_the_scheduler() {
 
 #[tokio::test(flavor = "current_thread")]
 async fn rollout_repairs_unusable_nodes_first_even_if_they_exceed_its_limit() {
-    let mut cluster = Cluster::new(HIGHEST_LEVEL, false, |_| {}).await;
+    let mut cluster = Cluster::new(false, |_| {}).await;
     ["m-i4", "m-i5"].iter().for_each(|node| cluster.offer(node, 0));
     cluster.run(10).await;
     cluster.fleet.start(request("reboot", 1)).await.unwrap();
@@ -314,7 +288,7 @@ async fn rollout_repairs_unusable_nodes_first_even_if_they_exceed_its_limit() {
 
 #[tokio::test(flavor = "current_thread")]
 async fn broken_node_still_counts_against_max_unavailable_after_it_has_become_a_spare() {
-    let mut cluster = Cluster::new(2, false, |pool| pool.spares = 2).await;
+    let mut cluster = Cluster::new(false, |pool| pool.spares = 2).await;
     cluster.fleet.scale(3);
     cluster.run(20).await;
     cluster.fleet.start(request("reboot", 1)).await.unwrap();
@@ -332,7 +306,7 @@ async fn broken_node_still_counts_against_max_unavailable_after_it_has_become_a_
 
 #[tokio::test(flavor = "current_thread")]
 async fn resumed_rollout_does_not_accept_the_next_machine_that_never_joins_the_scheduler() {
-    let mut cluster = Cluster::new(HIGHEST_LEVEL, false, |_| {}).await;
+    let mut cluster = Cluster::new(false, |_| {}).await;
     let replace = StartRolloutRequest { max_surge: "0".to_owned(), ..request("replace", 1) };
     cluster.fleet.start(replace).await.unwrap();
     for (old, new, seconds) in [("i1", "i6", 30), ("i6", "i7", JOIN_TIMEOUT + 60)] {

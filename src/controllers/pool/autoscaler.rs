@@ -23,7 +23,6 @@ use navarch_store::{
 use navarch_util::truncate;
 
 use crate::{
-    compat,
     instance::launch::provisioning_delay::provisioning_delay_ms,
     scheduler::schedulers::{SchedulerAnswer, Schedulers},
 };
@@ -205,11 +204,10 @@ fn unavailable(fleet: &FleetState, now_ms: u64) -> BTreeMap<&str, UnavailableCou
         unavailable.leaving += u32::from(
             cause == Some(navarch_fleet::Cause::ScaleDown) && !in_service(node) && !node.is_lost(),
         );
-        let is_due = compat::autoscaler::is_to_be_replaced(fleet, node, now_ms);
         // A node's operation is planned in a later log entry than its loss or its fault.
         let may_be_repaired =
-            || is_in_repair(fleet, node) || awaits_plan(fleet, node, LogTime::from_ms(now_ms));
-        unavailable.to_be_replaced += u32::from(is_due.unwrap_or_else(may_be_repaired));
+            is_in_repair(fleet, node) || awaits_plan(fleet, node, LogTime::from_ms(now_ms));
+        unavailable.to_be_replaced += u32::from(may_be_repaired);
     }
     pools
 }

@@ -95,10 +95,7 @@ async fn each_new_autoscaler_decision_is_recorded_once_with_its_inputs() {
 async fn paused_pool_is_neither_scaled_nor_repaired() {
     use navarch_proto::fleet::PausePool;
 
-    use crate::{
-        compat::replacement::replacer::Replacer, instance::launch::provisioner::Provisioner,
-        pool::scale_down::ScaleDown,
-    };
+    use crate::{instance::launch::provisioner::Provisioner, pool::scale_down::ScaleDown};
 
     let world = running(scaled(1, 6), 3, 99.0);
     world.report("m-i1", HealthStatus::Unhealthy, HealthStatus::Unhealthy);
@@ -111,7 +108,6 @@ async fn paused_pool_is_neither_scaled_nor_repaired() {
     scale(&world, 4, 0);
     let occupancy = |world: &TestFleet| world.fleet().pool_counts("a").occupancy();
     world.reconcile(&mut Provisioner::new(Arc::clone(&world.providers)));
-    world.reconcile(&mut Replacer::new(Arc::clone(&world.providers), Arc::clone(&world.liveness)));
     world.reconcile(&mut world.operations());
     assert_eq!(pass(&world), 0);
     assert_eq!(occupancy(&world), 3, "nothing may be launched");

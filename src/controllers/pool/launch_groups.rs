@@ -8,7 +8,7 @@ use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use navarch_fleet::{
-    EventKind, Feature, FleetState, Instance, LogTime, Pool, doubled_delay_ms, gang_timeout_ms,
+    EventKind, FleetState, Instance, LogTime, Pool, doubled_delay_ms, gang_timeout_ms,
     launch_group_cost, launch_group_deadline, scales_by_demand,
 };
 use navarch_proto::fleet::{
@@ -366,8 +366,7 @@ impl Controller for LaunchGroupController {
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
         let mut report = Report::default();
         let (fleet, now) = (leader.view().fleet, LogTime::from_ms(leader.now_ms()));
-        let spec = fleet.spec().filter(|_| fleet.supports(Feature::LaunchGroups));
-        let pools = spec.map_or(&[][..], |spec| &spec.pools);
+        let pools = fleet.spec().map_or(&[][..], |spec| &spec.pools);
         let steps: Vec<_> = pools.iter().filter_map(|one| self.plan(&fleet, one, now)).collect();
         let _ = leader.apply_steps(steps, &mut report).await;
         report

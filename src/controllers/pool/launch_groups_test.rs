@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use navarch_analysis::{ProblemKind, list_problems};
-use navarch_fleet::{HIGHEST_LEVEL, InstanceState, dollars};
+use navarch_fleet::{InstanceState, dollars};
 use navarch_proto::fleet::{
     Autoscaling, Budget, Demand, FailInstance, FailureKind, NotifierSpec, PausePool,
     RecordPurchase, RecordTermination, RetryPool, SlurmSpec, Workload, autoscaling::Strategy,
@@ -34,14 +34,6 @@ struct Fixture {
 
 impl Fixture {
     fn new(zones: &[(&'static str, usize)], change: impl FnOnce(&mut PoolSpec)) -> Self {
-        Self::at_level(HIGHEST_LEVEL, zones, change)
-    }
-
-    fn at_level(
-        level: u32,
-        zones: &[(&'static str, usize)],
-        change: impl FnOnce(&mut PoolSpec),
-    ) -> Self {
         let slurm = SlurmSpec { url: "http://slurm.example".to_owned(), ..SlurmSpec::default() };
         let (r#type, slurm) = ("slurm".to_owned(), Some(slurm));
         let mut pool = PoolSpec {
@@ -52,7 +44,7 @@ impl Fixture {
             ..pool("a", 0, 8)
         };
         change(&mut pool);
-        let world = TestFleet::at_level(level, spec(vec![pool]));
+        let world = TestFleet::with_spec(spec(vec![pool]));
         let (slurm, all) = (Arc::new(ScriptedScheduler::default()), world.schedulers());
         let autoscaler = Autoscaler::new(Arc::clone(&world.metrics), Autoscalers::default());
         let providers = Arc::clone(&world.providers);
@@ -289,18 +281,14 @@ async fn launch_group_without_a_timeout_is_kept_and_raises_a_problem() {
 }
 
 #[rstest::rstest]
-#[case::level_2(2, |_: &Fixture| {})]
-#[case::silent_scheduler(HIGHEST_LEVEL, |test: &Fixture| test.slurm.silence(true))]
-#[case::pause(HIGHEST_LEVEL, |test: &Fixture| {
+#[case::silent_scheduler(|test: &Fixture| test.slurm.silence(true))]
+#[case::pause(|test: &Fixture| {
     let pause = PausePool { pool: "a".to_owned(), paused: true, ..PausePool::default() };
     test.world.accept(Kind::PausePool(pause));
 })]
 #[tokio::test(flavor = "current_thread")]
-async fn launch_group_is_not_released_while_the_leader_may_not_act(
-    #[case] level: u32,
-    #[case] prevent: fn(&Fixture),
-) {
-    let mut test = Fixture::at_level(level, ONE_ZONE, |_| {});
+async fn launch_group_is_not_released_while_the_leader_may_not_act(#[case] prevent: fn(&Fixture)) {
+    let mut test = Fixture::new(ONE_ZONE, |_| {});
     test.run(60).await;
     prevent(&test);
     test.run(700).await;

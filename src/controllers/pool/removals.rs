@@ -8,20 +8,15 @@ use navarch_proto::fleet::{CancelOperation, CreateOperation, TerminateInstance, 
 /// The machines that a pool keeps although it is above its target: the reason, by instance ID.
 pub(crate) type Kept<'a> = BTreeMap<&'a str, String>;
 
-pub(crate) fn above_target(pool: &str) -> String {
-    format!("pool {pool} is above its target")
-}
-
-pub(crate) fn removal(pool: &str) -> String {
-    format!("pool {pool} is being removed")
-}
-
-pub(crate) fn reason(fleet: &FleetState, instance: &Instance) -> String {
+fn reason(fleet: &FleetState, instance: &Instance) -> String {
     let pool = instance.pool.as_str();
-    if fleet.is_retiring(pool) { removal(pool) } else { above_target(pool) }
+    match fleet.is_retiring(pool) {
+        true => format!("pool {pool} is being removed"),
+        false => format!("pool {pool} is above its target"),
+    }
 }
 
-pub(crate) fn terminate(instance: &Instance, reason: String) -> Kind {
+fn terminate(instance: &Instance, reason: String) -> Kind {
     let (instance_id, instance_revision) = (instance.id.to_string(), instance.revision.0);
     Kind::TerminateInstance(TerminateInstance {
         instance_id,
@@ -49,11 +44,7 @@ pub(super) fn begin(fleet: &FleetState, instance: &Instance, now: LogTime) -> Op
 }
 
 /// Returns why a machine no longer needs to be removed, or `None` if it still does.
-pub(crate) fn why_needless(
-    fleet: &FleetState,
-    instance: &Instance,
-    kept: &Kept<'_>,
-) -> Option<String> {
+fn why_needless(fleet: &FleetState, instance: &Instance, kept: &Kept<'_>) -> Option<String> {
     let pool = fleet.pool(instance.pool.as_str())?;
     match fleet.pool_counts(instance.pool.as_str()).size() > fleet.wanted_size(pool) {
         false => Some("the pool is at its target size again".to_owned()),

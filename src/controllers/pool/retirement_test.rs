@@ -1,13 +1,11 @@
 use std::sync::Arc;
 
-use navarch_fleet::HIGHEST_LEVEL;
 use navarch_proto::fleet::{ApplyFleetSpec, FleetSpec, PausePool};
 use navarch_scaling::Autoscalers;
 use navarch_store::leader::Controller;
 
 use super::*;
 use crate::{
-    compat::replacement::replacer::Replacer,
     instance::{launch::provisioner::Provisioner, terminator::Terminator},
     operation::{controller::Operations, drain::drainer::Drainer},
     pool::{autoscaler::Autoscaler, scale_down::ScaleDown},
@@ -16,8 +14,8 @@ use crate::{
 
 /// Returns a fleet in which pool `a` has two running instances and one booting, and pool `b` is
 /// empty.
-fn world(level: u32) -> TestFleet {
-    let world = TestFleet::at_level(level, spec(vec![pool("a", 3, 9), pool("b", 0, 9)]));
+fn world() -> TestFleet {
+    let world = TestFleet::with_spec(spec(vec![pool("a", 3, 9), pool("b", 0, 9)]));
     world.running("i1", "a");
     world.running("i2", "a");
     world.launched("i3", "a");
@@ -34,7 +32,6 @@ struct Loops {
     autoscaler: Autoscaler,
     provisioner: Provisioner,
     scale_down: ScaleDown,
-    replacer: Replacer,
     operations: Operations,
     drainer: Drainer,
     terminator: Terminator,
@@ -47,7 +44,6 @@ impl Loops {
             autoscaler: Autoscaler::new(Arc::clone(&world.metrics), Autoscalers::default()),
             provisioner: Provisioner::new(Arc::clone(&world.providers)),
             scale_down: ScaleDown::new(Arc::clone(&world.liveness)),
-            replacer: Replacer::new(Arc::clone(&world.providers), Arc::clone(&world.liveness)),
             operations: Operations { schedulers: world.schedulers(), ..world.operations() },
             drainer: world.drainer(),
             terminator: Terminator::new(Arc::clone(&world.providers), world.schedulers()),
@@ -56,11 +52,10 @@ impl Loops {
     }
 
     fn pass(&mut self, world: &TestFleet) {
-        let loops: [&mut dyn Controller; 8] = [
+        let loops: [&mut dyn Controller; 7] = [
             &mut self.autoscaler,
             &mut self.provisioner,
             &mut self.scale_down,
-            &mut self.replacer,
             &mut self.operations,
             &mut self.drainer,
             &mut self.terminator,
@@ -73,12 +68,9 @@ impl Loops {
     }
 }
 
-#[rstest::rstest]
 #[tokio::test(flavor = "current_thread")]
-async fn removed_pool_is_deleted_after_its_last_machine_terminates(
-    #[values(1, HIGHEST_LEVEL)] level: u32,
-) {
-    let world = world(level);
+async fn removed_pool_is_deleted_after_its_last_machine_terminates() {
+    let world = world();
     world.accept(without_a(true));
     assert_eq!(
         Retirement::default().plan(&world.fleet(), world.now_ms()),
@@ -98,10 +90,9 @@ async fn removed_pool_is_deleted_after_its_last_machine_terminates(
     assert_eq!(world.events("instance-requested").len(), 3, "nothing new may be launched");
 }
 
-#[rstest::rstest]
 #[tokio::test(flavor = "current_thread")]
-async fn new_leader_resumes_pool_removal(#[values(1, HIGHEST_LEVEL)] level: u32) {
-    let mut world = world(level);
+async fn new_leader_resumes_pool_removal() {
+    let mut world = world();
     let webhook = crate::testing::webhook();
     let mut spec = spec(vec![pool("b", 0, 9)]);
     spec.settings.get_or_insert_default().notifier = Some(webhook);
@@ -132,10 +123,9 @@ async fn new_leader_resumes_pool_removal(#[values(1, HIGHEST_LEVEL)] level: u32)
     assert_eq!(world.fleet().machines_at("cloud"), 0);
 }
 
-#[rstest::rstest]
 #[tokio::test(flavor = "current_thread")]
-async fn pool_removal_can_be_paused_and_cancelled(#[values(1, HIGHEST_LEVEL)] level: u32) {
-    let world = world(level);
+async fn pool_removal_can_be_paused_and_cancelled() {
+    let world = world();
     world.accept(without_a(true));
     let pause = |paused| {
         let pool = "a".to_owned();
@@ -158,12 +148,9 @@ async fn pool_removal_can_be_paused_and_cancelled(#[values(1, HIGHEST_LEVEL)] le
     assert_eq!(world.fleet().pool("a").unwrap().target, 2);
 }
 
-#[rstest::rstest]
 #[tokio::test(flavor = "current_thread")]
-async fn provider_removed_from_config_is_deleted_a_grace_period_after_its_last_machine_is_gone(
-    #[values(1, HIGHEST_LEVEL)] level: u32,
-) {
-    let world = world(level);
+async fn provider_removed_from_config_is_deleted_a_grace_period_after_its_last_machine_is_gone() {
+    let world = world();
     let mut spec = spec(Vec::new());
     spec.providers.retain(|provider| provider.name == "other");
     let spec = Some(spec);

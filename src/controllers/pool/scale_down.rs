@@ -11,7 +11,6 @@ use navarch_store::{
 
 use super::removals::{self, Kept};
 use crate::{
-    compat,
     operation::drain::drain_backoff::DrainBackoff,
     reasons::truncate_reason,
     scheduler::{
@@ -71,18 +70,10 @@ impl ScaleDown {
             let choice = self.choose(fleet, pool, view, now_ms);
             steps.extend(note(pool, choice.blocked));
             let begin = |one: &&Instance| removals::begin(fleet, one, LogTime::from_ms(now_ms));
-            steps.extend(
-                compat::scale_down::remove(fleet, spec, view, &choice.removed, now_ms)
-                    .unwrap_or_else(|| choice.removed.iter().filter_map(begin).collect()),
-            );
-            if !compat::scale_down::keeps_earlier_choice(fleet, view) {
-                kept.extend(choice.kept);
-            }
+            steps.extend(choice.removed.iter().filter_map(begin));
+            kept.extend(choice.kept);
         }
-        steps.extend(
-            compat::scale_down::cancel_needless(fleet, &kept, now_ms)
-                .unwrap_or_else(|| removals::cancel_needless(fleet, &kept)),
-        );
+        steps.extend(removals::cancel_needless(fleet, &kept));
         steps
     }
 

@@ -1,4 +1,3 @@
-use navarch_fleet::HIGHEST_LEVEL;
 use navarch_proto::{
     api::HealthStatus,
     fleet::{CordonNode, DrainNode, ScalePool},
@@ -28,11 +27,7 @@ fn pass(world: &TestFleet) {
 
 /// Returns a fleet whose pool has a target of `count` and as many running instances.
 fn running(count: u32) -> TestFleet {
-    running_at(HIGHEST_LEVEL, count)
-}
-
-fn running_at(level: u32, count: u32) -> TestFleet {
-    let world = TestFleet::at_level(level, spec(vec![pool("a", 0, 9)]));
+    let world = TestFleet::with_spec(spec(vec![pool("a", 0, 9)]));
     scale(&world, count);
     for number in 1..=count {
         world.running(&format!("i{number}"), "a");
@@ -42,10 +37,10 @@ fn running_at(level: u32, count: u32) -> TestFleet {
 }
 
 /// Like `running`, but with a webhook notifier, so that drains do not finish immediately.
-fn running_with_webhook(level: u32, count: u32) -> TestFleet {
+fn running_with_webhook(count: u32) -> TestFleet {
     use navarch_proto::fleet::{ApplyFleetSpec, NotifierSpec};
 
-    let world = running_at(level, count);
+    let world = running(count);
     let mut spec = (**world.fleet().spec().unwrap()).clone();
     let webhook = NotifierSpec { r#type: "webhook".to_owned(), ..NotifierSpec::default() };
     spec.settings.get_or_insert_default().notifier = Some(webhook);
@@ -74,21 +69,6 @@ async fn scale_down_drains_before_terminating_and_stops_at_target() {
     world.reconcile(&mut world.drainer());
     pass(&world);
     assert_eq!(states(), ["terminating", "terminating", "running", "running"]);
-    assert_eq!(planned(&world), [""; 0]);
-    assert_eq!(world.fleet().pool_counts("a").size(), 2);
-}
-
-#[tokio::test(flavor = "current_thread")]
-async fn scale_down_drains_before_terminating_and_stops_at_target_below_level_2() {
-    let world = running_at(1, 4);
-    assert_eq!(planned(&world), [""; 0]);
-    scale(&world, 2);
-    assert_eq!(planned(&world), ["drain m-i1", "drain m-i2"]);
-    pass(&world);
-    assert_eq!(planned(&world), [""; 0], "while they drain");
-    world.reconcile(&mut world.drainer());
-    assert_eq!(planned(&world), ["terminate i1", "terminate i2"]);
-    pass(&world);
     assert_eq!(planned(&world), [""; 0]);
     assert_eq!(world.fleet().pool_counts("a").size(), 2);
 }
@@ -147,12 +127,9 @@ async fn scale_down_does_not_drain_running_instances_to_make_room_for_pending_la
     assert_eq!(planned(&world), ["terminate i6"], "a launched instance without a node goes first");
 }
 
-#[rstest::rstest]
 #[tokio::test(flavor = "current_thread")]
-async fn scale_down_keeps_draining_the_selected_node_when_utilization_changes(
-    #[values(1, HIGHEST_LEVEL)] level: u32,
-) {
-    let world = running_with_webhook(level, 3);
+async fn scale_down_keeps_draining_the_selected_node_when_utilization_changes() {
+    let world = running_with_webhook(3);
     scale(&world, 2);
     pass(&world);
     world.heartbeat("m-i2", 0.0);
@@ -161,7 +138,7 @@ async fn scale_down_keeps_draining_the_selected_node_when_utilization_changes(
 
 #[tokio::test(flavor = "current_thread")]
 async fn scale_down_drain_is_cancelled_when_target_rises() {
-    let world = running_with_webhook(HIGHEST_LEVEL, 4);
+    let world = running_with_webhook(4);
     let administrative = |id: &str| world.node(id).administrative.to_string();
     cordon(&world, "m-i4");
     scale(&world, 2);
@@ -190,45 +167,6 @@ async fn scale_down_drain_is_cancelled_when_target_rises() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn scale_down_drain_is_cancelled_when_target_rises_below_level_2() {
-    let world = running_with_webhook(1, 4);
-    cordon(&world, "m-i4");
-    scale(&world, 2);
-    pass(&world);
-    let administrative = |id: &str| world.node(id).administrative.to_string();
-    assert_eq!(["m-i1", "m-i4"].map(administrative), ["draining"; 2]);
-    scale(&world, 4);
-    assert_eq!(planned(&world), ["refuse-drain m-i1", "refuse-drain m-i4"]);
-    pass(&world);
-    assert_eq!(["m-i1", "m-i4"].map(administrative), ["active", "cordoned"]);
-    // Raising the target also returns a fully drained node to service, unless the node was cordoned
-    // before the drain.
-    scale(&world, 2);
-    pass(&world);
-    world.advance(7 * 86_400).await;
-    world.reconcile(&mut world.drainer());
-    assert_eq!(
-        ["m-i1", "m-i4"].map(administrative),
-        ["draining"; 2],
-        "their work may run for weeks"
-    );
-    for node_id in ["m-i1", "m-i4"].map(str::to_owned) {
-        world.accept(Kind::FinishDrain(navarch_proto::fleet::FinishDrain {
-            node_id,
-            reason: "pool a is above its target; no work is left".to_owned(),
-            ..Default::default()
-        }));
-    }
-    assert_eq!(["m-i1", "m-i4"].map(administrative), ["drained"; 2]);
-    scale(&world, 4);
-    assert_eq!(planned(&world), ["uncordon m-i1"]);
-    // A drain requested by an operator is not cancelled.
-    let node_id = "m-i2".to_owned();
-    world.accept(Kind::DrainNode(DrainNode { node_id, ..DrainNode::default() }));
-    assert_eq!(planned(&world), ["uncordon m-i1"]);
-}
-
-#[tokio::test(flavor = "current_thread")]
 async fn canceling_a_scale_down_does_not_clear_the_nodes_unhealthy_status() {
     let world = running(3);
     let cause = || world.node("m-i2").operation().map(|one| one.cause.to_string());
@@ -252,32 +190,6 @@ async fn canceling_a_scale_down_does_not_clear_the_nodes_unhealthy_status() {
     scale(&world, 3);
     pass(&world);
     assert_eq!(cause().as_deref(), Some("fault"));
-}
-
-#[tokio::test(flavor = "current_thread")]
-async fn canceling_a_scale_down_does_not_clear_the_nodes_unhealthy_status_below_level_2() {
-    let world = running_at(1, 3);
-    for checks in [HealthStatus::Unhealthy, HealthStatus::Healthy] {
-        world.report("m-i2", checks, HealthStatus::Unknown);
-    }
-    scale(&world, 2);
-    pass(&world);
-    world.reconcile(&mut world.drainer());
-    assert_eq!(world.node("m-i2").administrative.to_string(), "drained");
-    scale(&world, 3);
-    assert_eq!(planned(&world), ["uncordon m-i2"]);
-    pass(&world);
-    let node = world.node("m-i2");
-    assert_eq!((node.administrative, node.health.latched), (SchedulingState::Active, true));
-    // The drain of a node that is due for replacement is not cancelled.
-    for _ in 0..2 {
-        world.report("m-i2", HealthStatus::Unhealthy, HealthStatus::Unknown);
-    }
-    scale(&world, 2);
-    pass(&world);
-    world.reconcile(&mut world.drainer());
-    scale(&world, 3);
-    assert_eq!(planned(&world), [""; 0]);
 }
 
 #[tokio::test(flavor = "current_thread")]

@@ -257,18 +257,6 @@ async fn resumed_rollout_keeps_an_operators_cordon_whose_reason_repeats_the_fail
     assert_eq!(fleet.operation(NODE), None);
 }
 
-#[tokio::test(flavor = "current_thread")]
-async fn rollout_that_failed_at_feature_level_2_retries_its_node_at_level_3() {
-    let mut fleet = Fixture::at_level(2, |_| {}).await;
-    fleet.start(request("reboot", 1)).await.unwrap();
-    fleet.finish_drain(NODE).await;
-    fleet.answer(NODE, "reboot", "7 of 8 GPUs respond").await;
-    assert_eq!(fleet.picture(), "paused fpppp");
-    crate::compat::conversion_test::raise(&mut fleet).await;
-    fleet.change(Change::Resume).await;
-    assert_eq!(fleet.picture(), "running ipppp");
-}
-
 #[rstest::rstest]
 #[tokio::test(flavor = "current_thread")]
 async fn retry_assumes_an_unloaded_driver_only_after_a_program_has_started(

@@ -5,7 +5,7 @@
 //! repair to end it, so a change of leader cannot lift one twice.
 
 use navarch_analysis::awaits_only_scheduler;
-use navarch_fleet::{Feature, FleetState, Instance, LogTime, Mode, Node};
+use navarch_fleet::{FleetState, Instance, LogTime, Mode, Node};
 use navarch_proto::fleet::SchedulerNodeRecord;
 use navarch_scheduler::{LiftableCordon, Scheduler, SchedulerNode};
 use navarch_store::leader::{LeaderSession, Report};
@@ -53,8 +53,7 @@ pub(super) fn is_obsolete(
     now: LogTime,
 ) -> bool {
     let Some(cordon) = seen.liftable else { return false };
-    if !fleet.supports(Feature::ReturnToService)
-        || fleet.mode_of(node) != Mode::Repair
+    if fleet.mode_of(node) != Mode::Repair
         || fleet.adoption().is_some()
         || seen.maintenance.is_some()
     {

@@ -8,7 +8,6 @@ use navarch_provider::{catalogue::abstract_type, drift::Drift};
 use navarch_scheduler::{SchedulerNode, learn};
 
 use super::{occupation::Occupation, view::SchedulerView};
-use crate::compat;
 
 /// Maximum launch locations per pool for which a node shape (resources, labels, taints) is stored.
 const MAX_SHAPES: usize = 16;
@@ -130,7 +129,7 @@ impl SchedulerView {
                 && node.conditions().iter().all(|one| one.source != ConditionSource::Scheduler);
             match (seen, not_ready) {
                 (Some(seen), _) if !seen.work.is_empty() => usage.busy += 1,
-                _ if is_cordoned || is_by_hand(fleet, node) || (is_broken && is_stuck) => {
+                _ if is_cordoned || node.operator_hold().is_some() || (is_broken && is_stuck) => {
                     usage.held += 1;
                 }
                 // A node that failed to join the scheduler still counts as joining, because it is
@@ -167,10 +166,4 @@ impl SchedulerView {
         usage.present = fleet.pool_counts(&spec.name).size().saturating_sub(others);
         usage
     }
-}
-
-/// Returns whether an operator cordoned or drained the node in Navarch.
-pub(super) fn is_by_hand(fleet: &FleetState, node: &Node) -> bool {
-    compat::scheduler_nodes::is_by_hand(fleet, node)
-        .unwrap_or_else(|| node.operator_hold().is_some())
 }

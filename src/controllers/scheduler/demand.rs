@@ -2,7 +2,7 @@
 
 use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 
-use navarch_fleet::{EventKind, Feature, FleetState, scales_by_demand};
+use navarch_fleet::{EventKind, FleetState, scales_by_demand};
 use navarch_proto::fleet::{
     DemandBackoffs, JobBackoff, LearnedShapes, NotifierSpec, PoolDemand, PoolSpec,
     RecordPoolDemand, proposal::Kind,
@@ -28,14 +28,14 @@ const BACKOFF_STEP_MS: u64 = 60_000;
 /// What the leader has learned about the pools of one scheduler, by pool name.
 #[derive(Default)]
 pub(super) struct PoolMemories {
-    /// Each pool's node shapes (resources, labels and taints). From feature level 2 on, each poll
-    /// starts from the shapes in the replicated state.
+    /// Each pool's node shapes (resources, labels and taints). Each poll starts from the shapes in
+    /// the replicated state.
     shapes: BTreeMap<String, LearnedShapes>,
     attempts: BTreeMap<String, Attempts>,
 }
 
-/// What has become of a pool's launches for waiting work. From feature level 3 on, a new leader
-/// continues with the backoffs in the replicated state.
+/// What has become of a pool's launches for waiting work. A new leader continues with the backoffs in
+/// the replicated state.
 struct Attempts {
     check: IdleCheck,
     backoffs: DemandBackoffs,
@@ -131,9 +131,7 @@ impl PoolMemories {
             pools.iter().map(|pool| current_instances(fleet, &pool.name)).collect();
         for (pool, current) in pools.iter().zip(&current) {
             let shapes = self.shapes.entry(pool.name.clone()).or_default();
-            if let Some(pool) =
-                fleet.pool(&pool.name).filter(|_| fleet.supports(Feature::PoolDemand))
-            {
+            if let Some(pool) = fleet.pool(&pool.name) {
                 *shapes = pool.shapes.as_deref().cloned().unwrap_or_default();
             }
             view.learn_shapes(fleet, current, shapes);
@@ -167,9 +165,7 @@ impl PoolMemories {
             }
             let demand = match view.doubt(Some(name)) {
                 Some(summary) => PoolDemand { summary, ..PoolDemand::default() },
-                None => {
-                    describe(fleet, view, &works[at], waiting, &usages[at], !current[at].is_empty())
-                }
+                None => describe(view, &works[at], waiting, &usages[at], !current[at].is_empty()),
             };
             all.insert(name.clone(), demand);
         }
@@ -185,7 +181,7 @@ impl PoolMemories {
         polled: Result<&SchedulerView, &str>,
     ) -> Vec<Kind> {
         let record = |spec: &PoolSpec| {
-            let pool = fleet.pool(&spec.name).filter(|_| fleet.supports(Feature::PoolDemand))?;
+            let pool = fleet.pool(&spec.name)?;
             let demand = match polled {
                 Ok(view) => view.demands.get(&spec.name)?.clone(),
                 Err(why) => PoolDemand { summary: why.to_owned(), ..PoolDemand::default() },
@@ -199,8 +195,7 @@ impl PoolMemories {
                     && pool.shapes.as_deref() != Some(shapes)
             });
             let backoffs = self.attempts.get(&spec.name).map(|one| &one.backoffs);
-            let backoffs = backoffs
-                .filter(|new| fleet.supports(Feature::DemandBackoffs) && **new != *pool.backoffs);
+            let backoffs = backoffs.filter(|new| **new != *pool.backoffs);
             (demand.is_some() || shapes.is_some() || backoffs.is_some()).then(|| {
                 let (pool, pool_revision) = (spec.name.clone(), pool.revision.0);
                 Kind::RecordPoolDemand(RecordPoolDemand {
@@ -217,7 +212,6 @@ impl PoolMemories {
 }
 
 fn describe(
-    fleet: &FleetState,
     view: &SchedulerView,
     work: &PoolWork<'_>,
     waiting: Demand,
@@ -233,7 +227,7 @@ fn describe(
     gangs.retain(|gang| {
         let is_deferred = work.gang_limit.is_some_and(|limit| gang.nodes > limit);
         listed[usize::from(is_deferred)] += 1;
-        fleet.supports(Feature::DemandBackoffs) && listed[usize::from(is_deferred)] <= MAX_GANGS
+        listed[usize::from(is_deferred)] <= MAX_GANGS
     });
     PoolDemand { nodes, summary, not_counted, gangs, since_ms: 0 }
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 
 use futures::future::join_all;
 use navarch_analysis::awaits_only_scheduler;
-use navarch_fleet::{ConditionSource, Feature, FleetState, LogTime, Mode, Node};
+use navarch_fleet::{ConditionSource, FleetState, LogTime, Mode, Node};
 use navarch_proto::fleet::not_ready::Verdict;
 use navarch_scheduler::{Scheduler, SchedulerNode};
 use navarch_store::leader::{LeaderSession, Report};
@@ -42,8 +42,7 @@ impl DevicePlugins {
             times.retain(|at_ms| now.as_ms() < at_ms.saturating_add(PERIOD_MS));
             !times.is_empty()
         });
-        for (id, index) in view.indexes.iter().filter(|_| fleet.supports(Feature::ReturnToService))
-        {
+        for (id, index) in &view.indexes {
             let Some(seen) = view.snapshot.nodes.get(*index) else { continue };
             let Some(node) = fleet.node(id).filter(|_| seen.not_ready.is_none()) else { continue };
             let subject = Subject { fleet, node, seen, now };

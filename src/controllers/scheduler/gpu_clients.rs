@@ -4,9 +4,7 @@
 //! not being reset, whatever has happened to its operation.
 
 use futures::future::join_all;
-use navarch_fleet::{
-    Feature, FleetState, Gate, GateRule, LogTime, Mode, Node, OperationState, Step,
-};
+use navarch_fleet::{FleetState, Gate, GateRule, LogTime, Mode, Node, OperationState, Step};
 use navarch_proto::fleet::{NotifierSpec, Witness};
 use navarch_scheduler::{Scheduler, SchedulerNode};
 use navarch_store::leader::{LeaderSession, Report};
@@ -35,10 +33,9 @@ fn is_resetting(gate: &mut Gate<'_>, node: &Node) -> bool {
 
 impl SchedulerView {
     /// Returns the daemons that a GPU reset must wait for, if any.
-    pub(crate) fn reset_wait(&self, fleet: &FleetState, node: &Node) -> Option<String> {
+    pub(crate) fn reset_wait(&self, node: &Node) -> Option<String> {
         let clients = &self.node(node.id.as_str())?.gpu_clients;
         match clients.running.first() {
-            _ if !fleet.supports(Feature::ReturnToService) => None,
             _ if clients.are_enabled => {
                 Some("the GPU Operator's daemons have not been paused yet".to_owned())
             }
@@ -59,10 +56,7 @@ impl SchedulerView {
             has_other |= fleet.notifier_of(node.pool.as_ref()) != Some(spec);
             let Some(seen) = self.node(node.id.as_str()) else { continue };
             resetting.push(&seen.name);
-            if seen.gpu_clients.are_enabled
-                && fleet.supports(Feature::ReturnToService)
-                && fleet.mode_of(node) == Mode::Repair
-            {
+            if seen.gpu_clients.are_enabled && fleet.mode_of(node) == Mode::Repair {
                 changes.push((seen, true));
             }
         }

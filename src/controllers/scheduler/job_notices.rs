@@ -7,8 +7,7 @@ use std::{
 
 use futures::{StreamExt as _, stream};
 use navarch_fleet::{
-    Feature, FleetState, LogTime, Mode, Node, describe_job, describe_outcome,
-    limits::MAX_JOBS_PER_ENTRY,
+    FleetState, LogTime, Mode, Node, describe_job, describe_outcome, limits::MAX_JOBS_PER_ENTRY,
 };
 use navarch_proto::{
     api::{JobOutcome, JobRecord},
@@ -73,7 +72,7 @@ pub(super) struct JobNotices {
     departed: BTreeMap<String, Vec<(u64, Work)>>,
     /// By node ID, the jobs that have started, with the time of the last poll without them.
     arrived: BTreeMap<String, Vec<(u64, Work)>>,
-    /// The notices that still apply and were sent. The log has them too, from feature level 3 on.
+    /// The notices that still apply and were sent. The log has them too.
     sent: BTreeSet<Key>,
     /// The signals that are recorded, but that the scheduler has not accepted.
     unsent: BTreeSet<Key>,
@@ -203,8 +202,7 @@ fn overdue(reason: &str) -> String {
 }
 
 fn records(fleet: &FleetState, notices: &[Notice]) -> Vec<Kind> {
-    let is_new =
-        |one: &&Notice| fleet.supports(Feature::JobRecords) && !fleet.has_job_record(&one.record);
+    let is_new = |one: &&Notice| !fleet.has_job_record(&one.record);
     let new: Vec<JobRecord> = notices.iter().filter(is_new).map(|one| one.record.clone()).collect();
     let by_node = new.chunk_by(|one, other| one.node_id == other.node_id);
     let entry =

@@ -1,7 +1,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use navarch_fleet::{Feature, FleetState};
+use navarch_fleet::FleetState;
 use navarch_proto::fleet::{RecordJobResults, proposal::Kind};
 use navarch_scheduler::{FinishedWork, count_results};
 use navarch_store::leader::{Controller, LeaderSession, Report};
@@ -58,7 +58,7 @@ impl Controller for JobResults {
 
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
         let (mut report, fleet) = (Report::default(), leader.view().fleet);
-        for spec in schedulers(&fleet).into_iter().filter(|_| fleet.supports(Feature::PoolDemand)) {
+        for spec in schedulers(&fleet) {
             let Some(view) = self.1.matched(spec, leader.now_ms()) else { continue };
             let Ok(scheduler) = self.0.scheduler(&fleet, spec) else { continue };
             let until_ms = view.at_ms.saturating_sub(LAG_MS);

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use navarch_fleet::{HIGHEST_LEVEL, InstanceState};
+use navarch_fleet::InstanceState;
 use navarch_proto::{
     api::{NodeMetadata, RegisterNodeRequest},
     fleet::{
@@ -17,7 +17,6 @@ use super::{scheduler_nodes::SchedulerNodes, schedulers::Schedulers};
 use crate::{
     alert::alerts::Alerts,
     breaker::missing_instances::MissingInstances,
-    compat::replacement::replacer::Replacer,
     instance::{launch::stale_instances::StaleInstances, orphan::orphans::Orphans},
     operation::controller::Operations,
     testing::{TestFleet, machine, pool, scheduler::ScriptedScheduler, spec},
@@ -34,15 +33,10 @@ struct Fixture {
 impl Fixture {
     /// Creates a fleet of ten machines that have joined Slurm as `n1` to `n10`.
     async fn new(pool: PoolSpec) -> Self {
-        Self::at_level(HIGHEST_LEVEL, pool).await
-    }
-
-    async fn at_level(level: u32, pool: PoolSpec) -> Self {
         let slurm =
             Some(SlurmSpec { url: "http://slurm.example".to_owned(), ..Default::default() });
         let notifier = NotifierSpec { r#type: "slurm".to_owned(), slurm, ..Default::default() };
-        let fleet =
-            TestFleet::at_level(level, spec(vec![PoolSpec { notifier: Some(notifier), ..pool }]));
+        let fleet = TestFleet::with_spec(spec(vec![PoolSpec { notifier: Some(notifier), ..pool }]));
         let mut world = Self { fleet, slurm: Arc::default(), controllers: Vec::new() };
         for number in 1..=10 {
             world.fleet.launched(&format!("i{number}"), "a");
@@ -75,7 +69,6 @@ impl Fixture {
                 missing_instances: MissingInstances::default(),
                 schedulers: schedulers.clone(),
             }),
-            Box::new(Replacer::new(providers(), liveness()).with_schedulers(schedulers.clone())),
             Box::new(
                 StaleInstances::new(liveness(), providers()).with_schedulers(schedulers.clone()),
             ),
@@ -127,10 +120,8 @@ async fn node_without_heartbeats_keeps_its_job_while_it_responds_to_the_schedule
     // With the default `repair` list, a lost machine is restarted first. With only `reset-gpu`, it
     // is replaced immediately.
     let repairs = [vec![], vec!["reset-gpu".to_owned()]];
-    for (level, repair) in
-        [1, HIGHEST_LEVEL].into_iter().flat_map(|level| repairs.clone().map(|one| (level, one)))
-    {
-        let mut world = Fixture::at_level(level, PoolSpec { repair, ..pool("a", 10, 10) }).await;
+    for repair in repairs {
+        let mut world = Fixture::new(PoolSpec { repair, ..pool("a", 10, 10) }).await;
         world.slurm.run("n1", &["job 17"]);
         world.lose_agent();
         world.run(3_600).await;

@@ -4,7 +4,7 @@ use std::{
     sync::Arc,
 };
 
-use navarch_fleet::{Feature, FleetState, Mode, Node, SchedulingState};
+use navarch_fleet::{FleetState, Mode, Node, SchedulingState};
 use navarch_proto::fleet::NotifierSpec;
 use navarch_scheduler::{SchedulerNode, Snapshot};
 
@@ -85,10 +85,6 @@ pub(super) fn view(
 
 /// Restores overwritten cordons from the nodes' records, which outlast a change of leader.
 fn keep_manual_cordons(fleet: &FleetState, view: &mut SchedulerView) {
-    // Records of lower feature levels do not say whether a cordon is automatic.
-    if !fleet.supports(Feature::SchedulerReadiness) {
-        return;
-    }
     for (id, index) in &view.indexes {
         let record = fleet.node(id).and_then(|node| node.scheduler.as_ref());
         if let Some(record) = record.filter(|one| !one.is_automatic) {

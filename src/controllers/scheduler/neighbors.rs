@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use navarch_fleet::{Feature, FleetState, Node, Operation};
+use navarch_fleet::{FleetState, Node, Operation};
 use navarch_proto::fleet::MachineActivity;
 use navarch_scheduler::{Meaning, SchedulerNode};
 use navarch_store::liveness::Liveness;
@@ -27,8 +27,7 @@ impl SchedulerView {
             };
             let is_booting = node.operation().is_some_and(Operation::has_acted)
                 || (node.instance_id.is_some() && !node.has_joined_scheduler());
-            if !fleet.supports(Feature::Owners) || (is_booting && seen.cordoned_by_others.is_none())
-            {
+            if is_booting && seen.cordoned_by_others.is_none() {
                 seen.ownership.driver_upgrade = None;
             } else {
                 let reason = "the GPU Operator is upgrading the driver or reconfiguring the GPUs";
@@ -81,16 +80,14 @@ impl SchedulerView {
 
     /// Returns what this poll shows about a node's machine.
     pub(super) fn activity(&self, fleet: &FleetState, id: &str) -> MachineActivity {
-        let node = fleet.node(id).filter(|_| fleet.supports(Feature::Owners));
+        let node = fleet.node(id);
         let is_external = |node: &Node| fleet.external_pool_of(node).is_some();
         match node.zip(self.node(id)) {
             None if self.unlisted.contains(id) => MachineActivity::Unlisted,
             Some((node, seen)) if seen.ownership.is_being_removed && node.instance_id.is_none() => {
                 MachineActivity::Removing
             }
-            Some(_) if self.asleep.contains(id) && fleet.supports(Feature::LeaderPlans) => {
-                MachineActivity::Asleep
-            }
+            Some(_) if self.asleep.contains(id) => MachineActivity::Asleep,
             Some((_, seen)) if seen.ownership.driver_upgrade.is_some() => {
                 MachineActivity::UpgradingDriver
             }

@@ -2,7 +2,7 @@ use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use futures::future::join_all;
-use navarch_fleet::{Feature, FleetState, LocationSource, Mode};
+use navarch_fleet::{FleetState, LocationSource, Mode};
 use navarch_provider::{MachineLocation, location_queries::location_records};
 use navarch_scheduler::kubernetes::{labeled_location, needs_labels, topology_labels};
 use navarch_store::leader::{Controller, LeaderSession, Report};
@@ -33,8 +33,7 @@ impl Controller for NodeLabels {
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
         let (mut report, fleet) = (Report::default(), leader.view().fleet);
         for spec in schedulers(&fleet) {
-            let view =
-                self.1.matched(spec, leader.now_ms()).filter(|_| fleet.supports(Feature::Topology));
+            let view = self.1.matched(spec, leader.now_ms());
             let Some(view) = view.filter(|_| spec.kubernetes.is_some()) else { continue };
             let Ok(scheduler) = self.0.scheduler(&fleet, spec) else { continue };
             let (mut reported, mut changes) = (Vec::new(), Vec::new());

@@ -2,7 +2,7 @@
 //! the last poll, so an unchanged node causes no request, even after a leader change.
 
 use futures::future::join_all;
-use navarch_fleet::{Cause, Feature, FleetState, Mode, Node, ReplaceMethod, Step};
+use navarch_fleet::{Cause, FleetState, Mode, Node, ReplaceMethod, Step};
 use navarch_scheduler::{Scheduler, SchedulerError, SchedulerNode};
 use navarch_store::leader::Report;
 
@@ -34,10 +34,7 @@ pub(super) fn protects(fleet: &FleetState, node: &Node, seen: &SchedulerNode) ->
         }
         None => node.spare_since.is_some(),
     };
-    is_kept
-        && fleet.supports(Feature::Owners)
-        && fleet.mode_of(node) == Mode::Repair
-        && !seen.ownership.is_being_removed
+    is_kept && fleet.mode_of(node) == Mode::Repair && !seen.ownership.is_being_removed
 }
 
 fn changes<'a>(fleet: &FleetState, node: &'a Node, seen: &SchedulerNode) -> Vec<Change<'a>> {

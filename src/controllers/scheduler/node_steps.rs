@@ -1,5 +1,5 @@
 use navarch_analysis::Permission;
-use navarch_fleet::{Feature, FleetState, LogTime, Mode, Node, Observed, SchedulingState};
+use navarch_fleet::{FleetState, Mode, Node, Observed, SchedulingState};
 use navarch_proto::fleet::{SchedulerNodeRecord, UncordonNode, proposal::Kind};
 use navarch_scheduler::{DriverUpgrade, SchedulerNode};
 use navarch_util::one_line;
@@ -37,7 +37,6 @@ pub(super) struct Draining {
     pub(super) keeps_services: bool,
     /// Set if a deadline has passed.
     pub(super) overdue: Option<Permission>,
-    pub(super) now: LogTime,
 }
 
 /// Compares a fleet node with its scheduler node. A cordon that was set outside Navarch is recorded
@@ -72,9 +71,7 @@ pub(super) fn plan(
         cordoned_by_us: ours && is_out,
         cordoned_by_others: manual.or(others).unwrap_or_default().to_owned(),
         waits_for,
-        is_automatic: fleet.supports(Feature::SchedulerReadiness)
-            && seen.is_cordoned_automatically
-            && manual.is_none(),
+        is_automatic: seen.is_cordoned_automatically && manual.is_none(),
         ..SchedulerNodeRecord::default()
     };
     let was_cordoned = !seen.was_never_cordoned
@@ -128,10 +125,10 @@ fn drain_step(
     fleet: &FleetState,
     node: &Node,
     seen: &SchedulerNode,
-    Draining { observed, keeps_services, overdue, now, .. }: Draining,
+    Draining { observed, keeps_services, overdue, .. }: Draining,
 ) -> (Option<Call>, Option<Kind>) {
     let unfinished = node.administrative.unfinished_drain();
-    let step = conclude(fleet, node, &observed, "no work is left on the node", now)
+    let step = conclude(fleet, node, &observed, "no work is left on the node")
         .filter(|_| !keeps_services || unfinished.is_none())
         .or_else(|| unfinished.filter(|drain| !drain.accepted).map(|_| accept(node)));
     ((unfinished.is_some() || !seen.work.is_empty()).then_some(Call::Evict(overdue)), step)

@@ -1,10 +1,7 @@
 use navarch_fleet::{Cause, FleetState, Instance, Node, OperationState, PoolName, describe_jobs};
 use navarch_scheduler::{SchedulerNode, Work};
 
-use super::{
-    capacity::{is_by_hand, partition},
-    view::SchedulerView,
-};
+use super::{capacity::partition, view::SchedulerView};
 
 /// How a machine is being used, according to its scheduler. Variants are ordered from first to last
 /// for removal.
@@ -77,12 +74,13 @@ impl SchedulerView {
             Some(seen) if seen.protection.is_some() => Occupation::Protected,
             Some(_) if is_not_ready => Occupation::NotReady,
             Some(seen)
-                if seen.liftable.is_some() && node.is_some_and(|node| !is_by_hand(fleet, node)) =>
+                if seen.liftable.is_some()
+                    && node.is_some_and(|node| node.operator_hold().is_none()) =>
             {
                 Occupation::NotReady
             }
             Some(seen) if seen.cordoned_by_others.is_some() => Occupation::CordonedByOthers,
-            Some(_) if node.is_some_and(|node| is_by_hand(fleet, node)) => {
+            Some(_) if node.is_some_and(|node| node.operator_hold().is_some()) => {
                 Occupation::CordonedByOthers
             }
             Some(seen) if !seen.used_by_services.is_empty() => Occupation::Serving,

@@ -9,7 +9,7 @@ use std::{
 use futures::{StreamExt as _, stream};
 use navarch_analysis::awaits_plan;
 use navarch_fleet::{
-    Feature, FleetState, LogTime, Node, Occupancy, RepairScope, SchedulerStatus, SchedulingState,
+    FleetState, LogTime, Node, Occupancy, RepairScope, SchedulerStatus, SchedulingState,
 };
 use navarch_host::Instant;
 use navarch_proto::fleet::{
@@ -143,7 +143,7 @@ impl Pass {
                 && fleet.notifier_of(node.pool.as_ref()) == Some(&self.spec)
         });
         let reopen = |node: &Arc<Node>| {
-            conclude(fleet, node, &self.schedulers.observe(fleet, node, now), "", now)
+            conclude(fleet, node, &self.schedulers.observe(fleet, node, now), "")
         };
         drained.filter_map(reopen).collect()
     }
@@ -254,7 +254,6 @@ impl Pass {
                     waits_for,
                     keeps_services: orders.spared.services && !seen.used_by_services.is_empty(),
                     overdue: orders.overdue.clone(),
-                    now,
                 }
             });
             let evicted = if orders.has_deadline { evicted } else { Evicted::default() };
@@ -336,7 +335,7 @@ impl Pass {
             record.not_ready = view.not_ready.get(&record.node_id).cloned();
             record.activity = view.activity(fleet, &record.node_id).into();
         }
-        steps.extend(joins(fleet, &view.joined));
+        steps.extend(joins(&view.joined));
         steps.extend(records(fleet, node_records));
         steps.append(&mut self.memory.removed);
         let _ = self.leader.apply_steps(steps, report).await;
@@ -377,7 +376,7 @@ impl Pass {
             }
             if drain.drained || now.since(since) >= UNKNOWN_FOR {
                 let why = format!("{} has no such node", view.name);
-                steps.extend(conclude(fleet, node, &seen, &why, log_now));
+                steps.extend(conclude(fleet, node, &seen, &why));
             }
         }
         let recorded: BTreeSet<String> =
@@ -499,9 +498,9 @@ fn records(fleet: &FleetState, node_records: Vec<SchedulerNodeRecord>) -> Vec<Ki
 }
 
 /// Returns proposals that record which nodes have joined the scheduler, in batches of up to
-/// `RECORDS`. Until the group's feature level can store that, only the leader remembers it.
-fn joins(fleet: &FleetState, joined: &Joined) -> Vec<Kind> {
-    let ids: Vec<_> = joined.iter().filter(|_| fleet.supports(Feature::Serving)).cloned().collect();
+/// `RECORDS`.
+fn joins(joined: &Joined) -> Vec<Kind> {
+    let ids: Vec<_> = joined.iter().cloned().collect();
     let record = |ids: &[String]| RecordSchedulerNodes { nodes: Vec::new(), joined: ids.to_vec() };
     ids.chunks(RECORDS).map(record).map(Kind::RecordSchedulerNodes).collect()
 }

@@ -4,9 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use navarch_agent_protocol::machine_checks::JOIN_SCRIPT;
-use navarch_fleet::{
-    Cause, ConditionSource, Feature, FleetState, INSTANCE_LABEL, LogTime, Node, Step,
-};
+use navarch_fleet::{Cause, ConditionSource, FleetState, INSTANCE_LABEL, LogTime, Node, Step};
 use navarch_proto::fleet::{NotReady, NotifierSpec, not_ready::Verdict};
 use navarch_scheduler::SchedulerNode;
 
@@ -82,12 +80,7 @@ impl SchedulerView {
                     || self.joined.contains(node.id.as_str())
             }
         };
-        is_running && belongs && fleet.supports(Feature::SchedulerReadiness)
-    }
-
-    /// Returns whether the fleet state has every node that this poll found to be not ready.
-    pub(crate) fn is_recorded(&self, fleet: &FleetState) -> bool {
-        self.not_ready.keys().filter_map(|id| fleet.node(id)).all(|node| node.unusable().is_some())
+        is_running && belongs
     }
 
     /// Records which nodes the scheduler `spec` cannot use, why, and since when.

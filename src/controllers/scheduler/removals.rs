@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use navarch_fleet::{Feature, FleetState, HoldOwner, Node, NodeNumber, limits::MAX_REFRESHED};
+use navarch_fleet::{FleetState, HoldOwner, Node, NodeNumber, limits::MAX_REFRESHED};
 use navarch_proto::fleet::{
     MachineActivity, NotifierSpec, RemoveNodes, proposal::Kind, remove_nodes::Entry,
 };
@@ -40,7 +40,6 @@ impl Removals {
         self.0.retain(|number, _| fleet.node_by_number(*number).is_some());
         let nodes = fleet.nodes().filter(|node| {
             node.instance_id.is_none()
-                && fleet.supports(Feature::Owners)
                 && !node.is_orphan_being_removed()
                 && fleet.notifier_of(node.pool.as_ref()) == Some(spec)
         });

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use navarch_analysis::basic_node_info;
-use navarch_fleet::HIGHEST_LEVEL;
 use navarch_proto::api::{NodeMetadata, RegisterNodeRequest};
 use navarch_proto::fleet::{
     Autoscaling, CordonNode, Demand, DrainNode, NotifierSpec, RecordTermination, RegisterNode,
@@ -32,10 +31,6 @@ pub(super) struct Fixture {
 /// Returns a fixture whose pool has `count` running machines that have joined Slurm as `n1`, `n2`,
 /// ...
 pub(super) fn world(count: u32, drain_deadline_ms: u64) -> Fixture {
-    world_at(HIGHEST_LEVEL, count, drain_deadline_ms)
-}
-
-fn world_at(level: u32, count: u32, drain_deadline_ms: u64) -> Fixture {
     let mut pool = pool("a", 0, 9);
     pool.cooldown_ms = 0;
     pool.autoscaling = Some(Autoscaling { strategy: Some(Strategy::Demand(Demand::default())) });
@@ -45,7 +40,7 @@ fn world_at(level: u32, count: u32, drain_deadline_ms: u64) -> Fixture {
     let notifier =
         NotifierSpec { r#type: "slurm".to_owned(), slurm: Some(slurm), ..NotifierSpec::default() };
     whole.settings.get_or_insert_default().notifier = Some(notifier);
-    let fleet = TestFleet::at_level(level, whole);
+    let fleet = TestFleet::with_spec(whole);
     let slurm = Arc::new(ScriptedScheduler::default());
     let schedulers = fleet.schedulers();
     for number in 1..=count {
@@ -220,37 +215,35 @@ async fn cordoned_node_that_registers_with_the_scheduler_again_is_cordoned_there
 
 #[tokio::test(flavor = "current_thread")]
 async fn scale_down_keeps_nodes_that_the_scheduler_protects_and_reports_why() {
-    for level in [1, HIGHEST_LEVEL] {
-        let mut world = world_at(level, 2, 0);
-        let protect = |world: &Fixture, name: &str, why: Option<&str>| {
-            world.slurm.change(name, |node| node.protection = why.map(str::to_owned));
-        };
-        let held = |world: &Fixture| world.fleet.fleet().pool("a").unwrap().scale_down_held.clone();
-        let is_leaving = |world: &Fixture| {
-            let fleet = world.fleet.fleet();
-            ["m-i1", "m-i2"].map(|id| {
-                world.state(id) != "active"
-                    || fleet.operations().any(|(node, _)| node.id.as_str() == id)
-            })
-        };
-        protect(&world, "n1", Some("it is reserved"));
-        world.slurm.run("n2", &["job 2"]);
-        world.scale(0);
-        world.poll().await;
-        world.scale_down();
-        assert_eq!(is_leaving(&world), [false, true], "level {level}");
-        assert_eq!(&*held(&world), "Slurm node n1 is protected, because it is reserved");
-        // The scheduler's scale-down protection also cancels a removal in progress.
-        protect(&world, "n2", Some("it is reserved"));
-        world.poll().await;
-        world.scale_down();
-        assert_eq!(is_leaving(&world), [false, false], "level {level}");
-        protect(&world, "n1", None);
-        world.scale(1);
-        world.poll().await;
-        world.scale_down();
-        assert_eq!((is_leaving(&world), &*held(&world)), ([true, false], ""), "level {level}");
-    }
+    let mut world = world(2, 0);
+    let protect = |world: &Fixture, name: &str, why: Option<&str>| {
+        world.slurm.change(name, |node| node.protection = why.map(str::to_owned));
+    };
+    let held = |world: &Fixture| world.fleet.fleet().pool("a").unwrap().scale_down_held.clone();
+    let is_leaving = |world: &Fixture| {
+        let fleet = world.fleet.fleet();
+        ["m-i1", "m-i2"].map(|id| {
+            world.state(id) != "active"
+                || fleet.operations().any(|(node, _)| node.id.as_str() == id)
+        })
+    };
+    protect(&world, "n1", Some("it is reserved"));
+    world.slurm.run("n2", &["job 2"]);
+    world.scale(0);
+    world.poll().await;
+    world.scale_down();
+    assert_eq!(is_leaving(&world), [false, true]);
+    assert_eq!(&*held(&world), "Slurm node n1 is protected, because it is reserved");
+    // The scheduler's scale-down protection also cancels a removal in progress.
+    protect(&world, "n2", Some("it is reserved"));
+    world.poll().await;
+    world.scale_down();
+    assert_eq!(is_leaving(&world), [false, false]);
+    protect(&world, "n1", None);
+    world.scale(1);
+    world.poll().await;
+    world.scale_down();
+    assert_eq!((is_leaving(&world), &*held(&world)), ([true, false], ""));
 }
 
 #[tokio::test(flavor = "current_thread")]
@@ -265,12 +258,9 @@ async fn idle_node_protected_from_scale_down_counts_as_capacity_for_queued_jobs(
     assert!(pool.reason.contains("1 idle but protected from scale-down"), "{}", pool.reason);
 }
 
-#[rstest::rstest]
 #[tokio::test(flavor = "current_thread")]
-async fn scale_down_prefers_idle_nodes_and_waits_for_scheduler_data(
-    #[values(1, HIGHEST_LEVEL)] level: u32,
-) {
-    let mut world = world_at(level, 3, 0);
+async fn scale_down_prefers_idle_nodes_and_waits_for_scheduler_data() {
+    let mut world = world(3, 0);
     world.slurm.run("n1", &["job 1"]);
     world.slurm.run("n2", &["job 2"]);
     world.scale(2);
@@ -305,12 +295,9 @@ async fn scale_down_removes_an_empty_node_before_one_that_runs_service_pods() {
     }
 }
 
-#[rstest::rstest]
 #[tokio::test(flavor = "current_thread")]
-async fn scale_down_switches_from_busy_draining_node_to_idle_one(
-    #[values(1, HIGHEST_LEVEL)] level: u32,
-) {
-    let mut world = world_at(level, 2, 0);
+async fn scale_down_switches_from_busy_draining_node_to_idle_one() {
+    let mut world = world(2, 0);
     world.slurm.run("n1", &["job 1"]);
     world.slurm.run("n2", &["job 2"]);
     world.scale(1);

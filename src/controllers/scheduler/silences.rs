@@ -3,7 +3,7 @@
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use navarch_fleet::{Feature, FleetState, LogTime, Node, limits::MAX_REFRESHED};
+use navarch_fleet::{FleetState, LogTime, Node, limits::MAX_REFRESHED};
 use navarch_proto::fleet::{RecordSilence, SilentNode, proposal::Kind};
 use navarch_store::{
     leader::{Controller, LeaderSession, Report},
@@ -110,9 +110,6 @@ impl Controller for Silences {
 
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
         let (mut report, fleet) = (Report::default(), leader.view().fleet);
-        if !fleet.supports(Feature::Incidents) {
-            return report;
-        }
         let now_ms = leader.now_ms();
         // If every machine is down, no heartbeats are logged. An empty entry then keeps the next
         // leader from taking that time for an outage of the control plane.

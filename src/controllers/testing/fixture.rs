@@ -5,8 +5,8 @@ use std::{collections::BTreeSet, sync::Arc};
 
 use navarch_analysis::operation_info;
 use navarch_fleet::{
-    HIGHEST_LEVEL, InstanceState, LogTime, NodeCommand, Occupancy, Operation, REPAIR_LABEL,
-    SchedulingState, Testimony,
+    InstanceState, LogTime, NodeCommand, Occupancy, Operation, REPAIR_LABEL, SchedulingState,
+    Testimony,
 };
 use navarch_proto::{
     api::{
@@ -26,7 +26,6 @@ use super::{TestFleet, pool, spec, webhook};
 use crate::{
     alert::alerts::Alerts,
     breaker::{breaker_controller::Breaker, missing_instances::MissingInstances},
-    compat::replacement::replacer::Replacer,
     operation::{controller::Operations, host_repairs::HostRepairs, restarter::Restarter},
     pool::scale_down::ScaleDown,
     retention::Retention,
@@ -70,22 +69,17 @@ impl Fixture {
     }
 
     pub(crate) async fn with(change: impl FnOnce(&mut PoolSpec)) -> Self {
-        Self::at_level(HIGHEST_LEVEL, change).await
-    }
-
-    pub(crate) async fn at_level(level: u32, change: impl FnOnce(&mut PoolSpec)) -> Self {
         let mut pool = pool("a", 1, 10);
         change(&mut pool);
         let mut spec = spec(vec![pool]);
         spec.settings.as_mut().unwrap().enabled_health_checks = vec!["nvml".to_owned()];
-        let world = TestFleet::at_level(level, spec);
+        let world = TestFleet::with_spec(spec);
         let schedulers = world.schedulers();
         let (providers, liveness) =
             (|| Arc::clone(&world.providers), || Arc::clone(&world.liveness));
         let controllers: Vec<Box<dyn Controller>> = vec![
             Box::new(Breaker::new(liveness(), MissingInstances::default())),
             Box::new(ScaleDown::new(liveness())),
-            Box::new(Replacer::new(providers(), liveness())),
             Box::new(Rollouts(liveness())),
             Box::new(Operations {
                 providers: providers(),
@@ -318,9 +312,7 @@ impl Fixture {
             result: result.into(),
             error: error.to_owned(),
             could_not_run: error.contains("not run"),
-            program_started: error.contains("not run")
-                && error.starts_with("exit status")
-                && self.world.fleet().supports(navarch_fleet::Feature::TypedReasons),
+            program_started: error.contains("not run") && error.starts_with("exit status"),
             ..AcknowledgeCommand::default()
         }));
         self.run(1).await;

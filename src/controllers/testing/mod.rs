@@ -10,7 +10,7 @@ use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
 use futures::FutureExt as _;
-use navarch_fleet::{FleetState, HIGHEST_LEVEL, Instance, Node, NodeNumber};
+use navarch_fleet::{FleetState, Instance, Node, NodeNumber};
 use navarch_host::SharedRng;
 use navarch_proto::{
     api::{GpuMetrics, HealthStatus, NodeMetadata, NodeMetrics, RegisterNodeRequest},
@@ -26,7 +26,7 @@ use navarch_store::{
     Author, FleetStore,
     leader::{Controller, LeaderSession, Report},
     liveness::Liveness,
-    testing::{TestGroup, propose, raise_level_to},
+    testing::{TestGroup, propose},
 };
 
 pub(crate) use crate::testing::cloud::{Call, LaunchResponse, ScriptedCloud, machine};
@@ -107,14 +107,11 @@ impl TestFleet {
         Self::with_spec(spec(pools))
     }
 
-    /// Creates a fleet at the highest feature level, as new groups have.
     pub(crate) fn with_spec(spec: FleetSpec) -> Self {
-        Self::at_level(HIGHEST_LEVEL, spec)
+        Self::of(TestGroup::new(), spec)
     }
 
-    /// Creates a fleet at an earlier feature level, for a test of that level's rules.
-    pub(crate) fn at_level(level: u32, spec: FleetSpec) -> Self {
-        let group = TestGroup::at_level(level);
+    pub(crate) fn of(group: TestGroup, spec: FleetSpec) -> Self {
         let (store, session) = group.leading(1);
         let liveness = Arc::<Liveness>::default();
         liveness.open_session(store.log_time_ms());
@@ -149,11 +146,6 @@ impl TestFleet {
         world
     }
 
-    /// Raises the feature level, one step at a time, until it is at least `level`.
-    pub(crate) fn raise_level_to(&self, level: u32) {
-        raise_level_to(&self.store, level);
-    }
-
     /// Simulates a leader change by opening a new session on the same replica.
     pub(crate) fn new_session(&mut self) {
         (self.store, self.session) = self.group.leading(1);
@@ -168,7 +160,7 @@ impl TestFleet {
         Drainer::new(Arc::clone(&self.notifiers), Arc::clone(&self.liveness), BusyKeys::default())
     }
 
-    /// Returns the controller that advances operations. It does nothing below feature level 2.
+    /// Returns the controller that advances operations.
     pub(crate) fn operations(&self) -> Operations {
         Operations {
             providers: Arc::clone(&self.providers),

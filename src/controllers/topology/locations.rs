@@ -1,7 +1,7 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use navarch_fleet::{EventKind, Feature, FleetState, LocationSource};
+use navarch_fleet::{EventKind, FleetState, LocationSource};
 use navarch_provider::{
     MachineLocation, ProviderError, labels,
     location_queries::{LocationQueries, SHORTEST_PAUSE, location_records},
@@ -89,7 +89,7 @@ impl Controller for Locations {
         self.period = PERIOD;
         self.queries.retain(|name, _| fleet.provider_spec(name).is_some());
         for spec in fleet.spec().map_or(&[][..], |spec| &spec.providers[..]) {
-            if fleet.supports(Feature::Topology) && fleet.machines_at(&spec.name) > 0 {
+            if fleet.machines_at(&spec.name) > 0 {
                 self.locate(leader, &spec.name, &mut report).await;
             }
         }

@@ -4,7 +4,7 @@
 use std::{ops::ControlFlow, sync::Arc, time::Duration};
 
 use futures::future::join_all;
-use navarch_fleet::{EventKind, Feature, FleetState};
+use navarch_fleet::{EventKind, FleetState};
 use navarch_host::Instant;
 use navarch_proto::fleet::{PauseFleet, proposal::Kind};
 use navarch_provider::{Machine, ProviderError, labels};
@@ -100,11 +100,6 @@ async fn pause(leader: &LeaderSession, evidence: &str, report: &mut Report) {
          empty their data directories, and run `navarch snapshot restore`, as in the runbook. To start anew, and leave its machines alone, run \
          `navarch resume`"
     );
-    // A new group reaches that level within seconds.
-    if !leader.view().fleet.supports(Feature::FleetPause) {
-        report.summary = format!("nothing is launched below feature level 3, because {evidence}");
-        return;
-    }
     tracing::warn!("pausing the fleet: {reason}");
     let pause = PauseFleet { paused: true, reason, ..PauseFleet::default() };
     let _ = leader.apply_steps([Kind::PauseFleet(pause)], report).await;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use navarch_config::{market_of, price};
-use navarch_fleet::{Feature, FleetState, Instance, LogTime};
+use navarch_fleet::{FleetState, Instance, LogTime};
 use navarch_host::planted::{self, Bug};
 use navarch_proto::fleet::{FailureKind, LaunchZone, PoolProvider, PoolSpec, RequestInstance};
 use navarch_provider::{
@@ -79,7 +79,7 @@ impl LaunchPlanner<'_> {
         }
         let group = (self.fleet, self.providers.cluster_id());
         let terms = place.terms(group, instance_id, user_data);
-        let mut request = RequestInstance {
+        Ok(RequestInstance {
             instance_id: instance_id.to_owned(),
             pool: pool.name.clone(),
             provider: place.entry.name.clone(),
@@ -89,13 +89,11 @@ impl LaunchPlanner<'_> {
             request_body: terms.request_body(),
             reason: format!("pool {} is below its target", pool.name),
             within_target: !planted::is(Bug::CountOnlyRegistered),
+            spec_revision: self.fleet.spec_revision(),
+            market: terms.market,
+            reservation: terms.reservation,
             ..RequestInstance::default()
-        };
-        if self.fleet.supports(Feature::Markets) {
-            request.spec_revision = self.fleet.spec_revision();
-            (request.market, request.reservation) = (terms.market, terms.reservation);
-        }
-        Ok(request)
+        })
     }
 
     /// Returns the first usable launch location, ranked by the pool's strategy, and its user data.
@@ -210,7 +208,7 @@ impl LaunchPlanner<'_> {
                 && place.instance_type == *instance.instance_type
                 && ["", &instance.region].contains(&&*place.region)
                 && ["", &instance.zone].contains(&&*place.zone)
-                // A machine that was launched below feature level 2 has no recorded reservation.
+                // A machine that was launched by 0.2.0 or earlier has no recorded reservation.
                 && ["", &place.entry.reservation].contains(&&*instance.reservation)
         };
         self.all_places(pool, placement).iter().any(fits)

@@ -2,11 +2,9 @@
 
 use std::sync::Arc;
 
-use navarch_fleet::{Feature, FleetState, Instance, InstanceState};
+use navarch_fleet::{FleetState, Instance, InstanceState};
 use navarch_proto::fleet::{FailInstance, FailureKind, RecordBoot, RecordPurchase, proposal::Kind};
 use navarch_provider::{Machine, MachineState, ProviderError};
-
-use crate::compat;
 
 /// Returns the proposals that record `machine` as the result of the instance's launch request. If
 /// the machine is already terminating or terminated, the instance is also failed.
@@ -39,15 +37,12 @@ pub(crate) fn record_launch(
         region: machine.region,
         zone: machine.zone,
         price_per_hour: known_price(machine.price_per_hour),
-        gpu_count: if fleet.supports(Feature::GpuRecords) { machine.gpu_count } else { 0 },
-        created_ms: machine
-            .created_at_ms
-            .filter(|_| fleet.supports(Feature::Costs))
-            .unwrap_or_default(),
+        gpu_count: machine.gpu_count,
+        created_ms: machine.created_at_ms.unwrap_or_default(),
     });
     let next = match state {
         MachineState::Provisioning => None,
-        MachineState::Running => record_boot(fleet, instance),
+        MachineState::Running => Some(record_boot(instance)),
         // A machine that is already shutting down may still be billed, so its instance fails as
         // never ready (`Stale`) rather than as gone (`Vanished`).
         MachineState::Terminating => Some(fail(instance, FailureKind::Stale, reason)),
@@ -58,11 +53,9 @@ pub(crate) fn record_launch(
     steps
 }
 
-/// Returns the proposal that records that an instance's machine is running. Below feature level 2,
-/// the boot is not replicated and is kept only in the leader's memory.
-pub(super) fn record_boot(fleet: &FleetState, instance: &Instance) -> Option<Kind> {
-    let instance_id = instance.id.to_string();
-    (fleet.supports(Feature::MachineTimes)).then_some(Kind::RecordBoot(RecordBoot { instance_id }))
+/// Returns the proposal that records that an instance's machine is running.
+pub(super) fn record_boot(instance: &Instance) -> Kind {
+    Kind::RecordBoot(RecordBoot { instance_id: instance.id.to_string() })
 }
 
 /// Returns another running or registering instance whose machine has the ID `id`, if any.
@@ -91,11 +84,7 @@ pub(super) fn fail(instance: &Instance, kind: FailureKind, reason: String) -> Ki
 }
 
 /// Builds the proposal that fails an instance whose provider has ended its machine for `reason`.
-pub(crate) fn ended(
-    fleet: &FleetState,
-    instance: &Instance,
-    reason: &ProviderError,
-) -> FailInstance {
+pub(crate) fn ended(instance: &Instance, reason: &ProviderError) -> FailInstance {
     let (provider, machine) = (&instance.provider, instance.provider_ref.as_ref());
     let machine = machine.map_or("", |one| one.as_str());
     let text = match reason {
@@ -104,27 +93,24 @@ pub(crate) fn ended(
     };
     FailInstance {
         instance_id: instance.id.to_string(),
-        kind: compat::provisioner::storable(fleet, FailureKind::Ended).into(),
+        kind: FailureKind::Ended.into(),
         reason: format!(
             "provider {provider} reports that machine {machine} was terminated: {text}"
         ),
         instance_revision: instance.revision.0,
         ended_ms: 0,
-        lacked_capacity: fleet.supports(Feature::Markets)
-            && instance.state == InstanceState::PendingRegistration
+        lacked_capacity: instance.state == InstanceState::PendingRegistration
             && matches!(reason, ProviderError::Capacity(_) | ProviderError::Quota(_)),
     }
 }
 
 /// Maps a launch error to a failure kind.
-pub(super) fn failure_kind(fleet: &FleetState, error: &ProviderError) -> FailureKind {
+pub(super) fn failure_kind(error: &ProviderError) -> FailureKind {
     match error {
         ProviderError::Capacity(_) => FailureKind::Capacity,
         ProviderError::Quota(_) => FailureKind::Quota,
         ProviderError::Invalid(_) => FailureKind::Invalid,
-        ProviderError::Unauthorized(_) | ProviderError::Unreachable(_) => {
-            compat::provisioner::storable(fleet, FailureKind::Refused)
-        }
+        ProviderError::Unauthorized(_) | ProviderError::Unreachable(_) => FailureKind::Refused,
         ProviderError::RateLimited { .. }
         | ProviderError::Unanswered(_)
         | ProviderError::Ambiguous(_) => FailureKind::Unspecified,

@@ -202,7 +202,7 @@ impl Provisioner {
             }
             Err(error) => match self.conclusion(leader, instance, &error) {
                 RetryAdvice::Final => {
-                    let kind = failure_kind(&leader.view().fleet, &error);
+                    let kind = failure_kind(&error);
                     let proposal = fail(instance, kind, error.to_string());
                     let _ = leader.apply_steps([proposal], report).await;
                 }

@@ -67,13 +67,6 @@ pub(super) fn missing(fleet: &FleetState, spec: &PoolSpec) -> u32 {
     target.saturating_sub(size)
 }
 
-/// Returns how many instances a pool has above its target. An instance and its replacement count as
-/// one.
-pub(crate) fn above_target(fleet: &FleetState, spec: &PoolSpec) -> u32 {
-    let target = fleet.pool(&spec.name).map_or(0, |pool| fleet.wanted_size(pool));
-    fleet.pool_counts(&spec.name).size().saturating_sub(target)
-}
-
 /// Returns how many instances can be launched before occupancy exceeds `max_nodes`.
 fn room(counts: PoolCounts, spec: &PoolSpec) -> u32 {
     spec.max_nodes.saturating_sub(counts.occupancy())

@@ -138,9 +138,9 @@ impl StaleInstances {
         for instance in fleet.instances_in_state(InstanceState::PendingRegistration) {
             match self.boot_watch.boot(instance) {
                 Boot::Running(_) if instance.booted_at.is_none() => {
-                    steps.extend(record_boot(fleet, instance));
+                    steps.push(record_boot(instance));
                 }
-                Boot::Ended(why) => steps.push(Kind::FailInstance(ended(fleet, instance, &why))),
+                Boot::Ended(why) => steps.push(Kind::FailInstance(ended(instance, &why))),
                 _ => {}
             }
             if self.deadline_ms(fleet, instance).is_none_or(|at_ms| at_ms > now_ms) {

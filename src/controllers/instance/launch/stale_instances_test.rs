@@ -1,4 +1,3 @@
-use navarch_fleet::HIGHEST_LEVEL;
 use navarch_proto::fleet::{PoolProvider, PoolSpec, RecordBoot};
 use navarch_provider::{Machine, MachineState, labels};
 
@@ -12,9 +11,9 @@ fn controller(world: &TestFleet) -> StaleInstances {
     StaleInstances::new(Arc::clone(&world.liveness), Arc::clone(&world.providers))
 }
 
-/// Returns a fleet at feature level `level` with the launched instance `i1`.
-fn launched(pool: PoolSpec, level: u32) -> TestFleet {
-    let world = TestFleet::at_level(level, spec(vec![pool]));
+/// Returns a fleet with the launched instance `i1`.
+fn launched(pool: PoolSpec) -> TestFleet {
+    let world = TestFleet::with_spec(spec(vec![pool]));
     world.launched("i1", "a");
     world
 }
@@ -43,15 +42,13 @@ fn boots_for(minutes: u64) -> impl Fn(u64) -> Option<MachineState> {
 
 #[tokio::test(flavor = "current_thread")]
 async fn registration_timeout_starts_when_machine_is_running() {
-    for level in [0, 1, HIGHEST_LEVEL] {
-        let world = launched(pool("a", 0, 5), level);
-        world.running("i2", "a");
-        world.order("i3", "a");
-        let reason = "no agent registered within 600 s of cloud reporting the machine as running";
-        assert_eq!(failure(&world, boots_for(22)).await, (32, reason.to_owned()), "level {level}");
-        assert_eq!(world.events("instance-failed").len(), 1);
-        assert_eq!(world.events("instance-booted").len(), usize::from(level == HIGHEST_LEVEL));
-    }
+    let world = launched(pool("a", 0, 5));
+    world.running("i2", "a");
+    world.order("i3", "a");
+    let reason = "no agent registered within 600 s of cloud reporting the machine as running";
+    assert_eq!(failure(&world, boots_for(22)).await, (32, reason.to_owned()));
+    assert_eq!(world.events("instance-failed").len(), 1);
+    assert_eq!(world.events("instance-booted").len(), 1);
 }
 
 #[tokio::test(flavor = "current_thread")]
@@ -79,10 +76,10 @@ async fn machine_that_keeps_booting_fails_at_boot_timeout() {
 
 #[tokio::test(flavor = "current_thread")]
 async fn one_spurious_not_found_response_does_not_fail_a_booting_machine() {
-    let world = launched(pool("a", 0, 5), HIGHEST_LEVEL);
+    let world = launched(pool("a", 0, 5));
     let state = |minute| boots_for(22)(minute).filter(|_| minute != 15);
     assert_eq!(failure(&world, state).await.0, 32);
-    let world = launched(pool("a", 0, 5), HIGHEST_LEVEL);
+    let world = launched(pool("a", 0, 5));
     let (minute, reason) =
         failure(&world, |minute| boots_for(22)(minute).filter(|_| minute < 15)).await;
     assert_eq!(minute, 25, "{reason}");
@@ -103,7 +100,7 @@ async fn machine_that_boots_instantly_but_never_registers_fails_exactly_at_regis
 #[tokio::test(flavor = "current_thread")]
 async fn new_leader_keeps_registration_deadline_but_adds_grace_period() {
     for (failover_s, stale_s) in [(300, 600), (580, 610), (700, 730)] {
-        let mut world = launched(pool("a", 0, 5), HIGHEST_LEVEL);
+        let mut world = launched(pool("a", 0, 5));
         world.accept(Kind::RecordBoot(RecordBoot { instance_id: "i1".to_owned() }));
         world.advance(failover_s).await;
         world.new_session();
@@ -134,7 +131,7 @@ async fn states_of_many_booting_machines_are_polled_with_one_list_call_to_the_pr
 async fn paused_pool_keeps_a_machine_whose_agent_has_not_registered() {
     use navarch_proto::fleet::{PausePool, RecordBoot};
 
-    let world = launched(pool("a", 0, 5), HIGHEST_LEVEL);
+    let world = launched(pool("a", 0, 5));
     world.accept(Kind::RecordBoot(RecordBoot { instance_id: "i1".to_owned() }));
     for paused in [true, false] {
         world.accept(Kind::PausePool(PausePool {
@@ -150,7 +147,7 @@ async fn paused_pool_keeps_a_machine_whose_agent_has_not_registered() {
 
 #[tokio::test(flavor = "current_thread")]
 async fn machine_is_not_failed_for_a_missing_agent_while_any_replica_turns_agents_away() {
-    let world = launched(pool("a", 0, 5), HIGHEST_LEVEL);
+    let world = launched(pool("a", 0, 5));
     world.cloud().script_lookups([Some(MachineState::Running); 40]);
     let mut controller = controller(&world);
     // The other replica's count starts again when it restarts.

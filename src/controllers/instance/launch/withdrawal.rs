@@ -7,15 +7,13 @@ use navarch_proto::fleet::{FailInstance, FailureKind, proposal::Kind};
 use navarch_provider::observes;
 
 use super::sent_launches::SentLaunches;
-use crate::compat;
 
 /// Returns proposals that fail the unneeded launch requests that no provider has accepted.
 pub(crate) fn withdraw(fleet: &FleetState, sent: &SentLaunches) -> Vec<Kind> {
     let fail = |(request, reason): (&Arc<Instance>, &str)| {
-        let kind = compat::provisioner::storable(fleet, FailureKind::Withdrawn);
         Kind::FailInstance(FailInstance {
             instance_id: request.id.to_string(),
-            kind: kind.into(),
+            kind: FailureKind::Withdrawn.into(),
             reason: format!(
                 "the launch request was withdrawn before a provider accepted it: {reason}"
             ),
@@ -107,15 +105,9 @@ mod tests {
     use super::*;
     use crate::testing::{TestFleet, pool, spec, words};
 
-    #[rstest::rstest]
-    #[case(0, "LAUNCH_TIMEOUT")]
-    #[case(navarch_fleet::HIGHEST_LEVEL, "WITHDRAWN")]
     #[tokio::test(flavor = "current_thread")]
-    async fn only_unsent_surplus_launch_requests_are_withdrawn(
-        #[case] level: u32,
-        #[case] kind: &str,
-    ) {
-        let world = TestFleet::at_level(level, spec(vec![pool("a", 1, 10)]));
+    async fn only_unsent_surplus_launch_requests_are_withdrawn() {
+        let world = TestFleet::with_spec(spec(vec![pool("a", 1, 10)]));
         world.order("i0", "a");
         world.advance(1).await;
         for id in ["i1", "i2", "i3", "i4"] {
@@ -123,7 +115,7 @@ mod tests {
         }
         let sent = SentLaunches::default();
         assert!(sent.send(&world.instance("i4").id));
-        let fail = |id: &str| format!("fail {id} FAILURE_KIND_{kind}");
+        let fail = |id: &str| format!("fail {id} FAILURE_KIND_WITHDRAWN");
         let fleet = world.fleet();
         let withdrawn = words(&withdraw(&fleet, &sent));
         assert_eq!(

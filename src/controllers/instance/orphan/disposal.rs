@@ -13,8 +13,7 @@ use navarch_provider::{Machine, labels};
 use navarch_store::liveness::Liveness;
 
 use crate::{
-    compat, instance::ownership::label, notify::event_mapping::node_of,
-    scheduler::schedulers::Schedulers,
+    instance::ownership::label, notify::event_mapping::node_of, scheduler::schedulers::Schedulers,
 };
 
 /// The pool name recorded for an orphan that has no pool label.
@@ -72,12 +71,6 @@ impl<'a> Disposal<'a> {
         by_name.or_else(by_label).map(|node| &**node)
     }
 
-    /// Returns whether the drain that precedes terminating the node's machine has been requested.
-    pub(super) fn is_under_way(&self, node: &Node) -> bool {
-        compat::orphans::is_under_way(self.fleet, node)
-            .unwrap_or_else(|| node.is_orphan_being_removed())
-    }
-
     /// Returns what blocks terminating `machine`, or `None` if it can be terminated now. `note` is
     /// appended to the reason of a drain.
     pub(super) fn obstacle(
@@ -103,7 +96,7 @@ impl<'a> Disposal<'a> {
         if let Some(why) = self.hold(node).or_else(|| self.possible_work(node)) {
             return Some(Obstacle::Kept(why));
         }
-        if !self.is_under_way(node) {
+        if !node.is_orphan_being_removed() {
             return Some(match node.operation() {
                 Some(other) if !fleet.may_take_over(node, Cause::Orphan, self.now) => {
                     Obstacle::Kept(format!(
@@ -111,21 +104,16 @@ impl<'a> Disposal<'a> {
                         node.id, other.id
                     ))
                 }
-                _ => Obstacle::Drain(
-                    node.id.clone(),
-                    Some(Box::new(drain(fleet, node, machine, note))),
-                ),
+                _ => Obstacle::Drain(node.id.clone(), Some(Box::new(drain(node, machine, note)))),
             });
         }
-        if !is_drained(fleet, node) {
+        if !is_drained(node) {
             return Some(Obstacle::Drain(node.id.clone(), None));
         }
         let denial = self.gate.check_orphan(provider, pool, Some(node)).err();
         let work = || {
             let seen = self.schedulers.observe(fleet, node, self.now);
-            clear_step(fleet, node, &seen, self.now)
-                .err()
-                .filter(|_| !compat::orphans::trusts_drain(fleet))
+            clear_step(fleet, node, &seen, self.now).err()
         };
         denial.map(|denial| denial.reason).or_else(work).map(Obstacle::Kept)
     }
@@ -167,16 +155,15 @@ impl<'a> Disposal<'a> {
         })
     }
 
-    /// Returns a message if an operator's cordon or maintenance blocks terminating the node's
-    /// machine.
+    /// Returns a message if maintenance blocks terminating the node's machine.
     fn hold(&self, node: &Node) -> Option<String> {
-        let (state, remedy) = compat::orphans::hold(self.fleet, node).unwrap_or_else(|| {
-            self.fleet.is_kept(node, self.now).then_some(("in maintenance", "uncordon"))
-        })?;
-        Some(format!(
-            "the machine's node {} is {state}; {remedy} the node to have the machine terminated",
-            node.id
-        ))
+        self.fleet.is_kept(node, self.now).then(|| {
+            format!(
+                "the machine's node {} is in maintenance; uncordon the node to have the machine \
+                 terminated",
+                node.id
+            )
+        })
     }
 
     /// Returns a message if the node may be running work that its drain would not wait for.
@@ -204,11 +191,9 @@ impl<'a> Disposal<'a> {
 }
 
 /// Returns whether the drain before the termination of an orphan's node has finished.
-pub(super) fn is_drained(fleet: &FleetState, node: &Node) -> bool {
-    compat::orphans::is_drained(fleet, node).unwrap_or_else(|| {
-        node.is_orphan_being_removed()
-            && node.operation().is_some_and(|one| one.step() == Some(Step::Terminate))
-    })
+pub(super) fn is_drained(node: &Node) -> bool {
+    node.is_orphan_being_removed()
+        && node.operation().is_some_and(|one| one.step() == Some(Step::Terminate))
 }
 
 /// Returns whether `node` is live and has no instance. A node with an instance runs on a machine
@@ -219,17 +204,16 @@ fn is_standalone(node: &&Arc<Node>) -> bool {
 
 /// Builds the proposal that drains an orphan's node. The drain has no deadline, because the machine
 /// is healthy.
-fn drain(fleet: &FleetState, node: &Node, machine: &Machine, note: &str) -> Kind {
+fn drain(node: &Node, machine: &Machine, note: &str) -> Kind {
     let node_id = node.id.to_string();
     let reason = format!(
         "machine {} has this cluster's label but no active instance record; it will be \
          terminated after the drain{note}",
         machine.id
     );
-    compat::orphans::drain(fleet, node, &reason).unwrap_or_else(|| {
-        let cause = Cause::Orphan.name().to_owned();
-        Kind::CreateOperation(CreateOperation { node_id, cause, action: String::new(), reason })
-    })
+
+    let cause = Cause::Orphan.name().to_owned();
+    Kind::CreateOperation(CreateOperation { node_id, cause, action: String::new(), reason })
 }
 
 /// Builds the proposal that records an orphan for termination. `note` is appended to its reason.

@@ -8,7 +8,7 @@ use std::{
 
 use async_trait::async_trait;
 use futures::{FutureExt as _, StreamExt as _, future::BoxFuture, stream::FuturesUnordered};
-use navarch_fleet::{EventKind, Feature, FleetState, Instance, LogTime, NodeId};
+use navarch_fleet::{EventKind, FleetState, Instance, LogTime, NodeId};
 use navarch_host::Instant;
 use navarch_proto::fleet::{FailInstance, FailureKind, StandDown, proposal::Kind};
 use navarch_provider::{LISTING_LAG, Machine, ProviderError, labels, timestamp::millis};
@@ -82,7 +82,7 @@ impl SweepState {
     /// Returns whether a listing is due: on schedule, or as soon as an orphan's node has drained.
     fn is_due(&self, fleet: &FleetState, now: Instant) -> bool {
         let mut nodes = self.draining.iter().filter_map(|id| fleet.node(id.as_str()));
-        self.next.is_none_or(|next| next <= now) || nodes.any(|node| is_drained(fleet, node))
+        self.next.is_none_or(|next| next <= now) || nodes.any(|node| is_drained(node))
     }
 }
 
@@ -251,8 +251,7 @@ fn newer_group(fleet: &FleetState, machines: &[Machine]) -> Option<Kind> {
     let restored_machines = machines.iter().filter_map(|one| Some((restored_ms(one)?, one)));
     let (restored_ms, machine) = restored_machines.max_by_key(|(restored_ms, _)| *restored_ms)?;
     let stand_down = StandDown { restored_ms, machine: machine.id.clone() };
-    (fleet.supports(Feature::StandDown) && restored_ms > fleet.restored_ms())
-        .then_some(Kind::StandDown(stand_down))
+    (restored_ms > fleet.restored_ms()).then_some(Kind::StandDown(stand_down))
 }
 
 fn unanswered(instance: &Instance) -> Kind {

@@ -1,6 +1,5 @@
 //! Tests what happens when many machines look like orphans.
 
-use navarch_fleet::HIGHEST_LEVEL;
 use navarch_proto::fleet::DeclareLost;
 
 use super::{
@@ -20,8 +19,8 @@ fn list(world: &TestFleet, count: usize) {
 }
 
 /// Returns a fleet with `count` orphans, of which the first `with_node` have an idle node.
-fn with_orphans(level: u32, count: usize, with_node: usize) -> TestFleet {
-    let world = TestFleet::at_level(level, spec(vec![pool("a", 0, 5)]));
+fn with_orphans(count: usize, with_node: usize) -> TestFleet {
+    let world = TestFleet::with_spec(spec(vec![pool("a", 0, 5)]));
     for id in (0..with_node).map(|number| format!("o{number}")) {
         world.register(&id, "z1", Some("a"));
         world.heartbeat(&id, 0.0);
@@ -52,23 +51,21 @@ fn orphan_termination_needs_approval_above_three_orphans_and_ten_percent_of_mach
 
 #[tokio::test(flavor = "current_thread")]
 async fn large_batch_of_silent_orphans_is_terminated_at_three_per_hour_across_leader_changes() {
-    for level in [1, HIGHEST_LEVEL] {
-        let mut world = with_orphans(level, 12, 0);
-        sweep(&world, &mut orphans(&world), 5).await;
-        assert_eq!((terminating(&world).len(), is_alerting(&world)), (3, true));
-        world.new_session();
-        assert!(is_alerting(&world), "the alert must last until the new leader has a listing");
-        let mut controller = orphans(&world);
-        sweep(&world, &mut controller, 45).await;
-        assert_eq!(terminating(&world).len(), 3);
-        sweep(&world, &mut controller, 5).await;
-        assert_eq!(terminating(&world).len(), 6);
-    }
+    let mut world = with_orphans(12, 0);
+    sweep(&world, &mut orphans(&world), 5).await;
+    assert_eq!((terminating(&world).len(), is_alerting(&world)), (3, true));
+    world.new_session();
+    assert!(is_alerting(&world), "the alert must last until the new leader has a listing");
+    let mut controller = orphans(&world);
+    sweep(&world, &mut controller, 45).await;
+    assert_eq!(terminating(&world).len(), 3);
+    sweep(&world, &mut controller, 5).await;
+    assert_eq!(terminating(&world).len(), 6);
 }
 
 #[tokio::test(flavor = "current_thread")]
 async fn draining_lost_orphan_nodes_counts_toward_the_hourly_limit_on_orphan_terminations() {
-    let world = with_orphans(HIGHEST_LEVEL, 8, 8);
+    let world = with_orphans(8, 8);
     for node in world.fleet().nodes() {
         let (node_id, node_revision) = (node.id.to_string(), node.revision.0);
         world.accept(Kind::DeclareLost(DeclareLost {
@@ -83,27 +80,22 @@ async fn draining_lost_orphan_nodes_counts_toward_the_hourly_limit_on_orphan_ter
 
 #[tokio::test(flavor = "current_thread")]
 async fn large_batch_of_orphans_that_send_heartbeats_is_drained_only_after_operator_approval() {
-    for level in [1, HIGHEST_LEVEL] {
-        let world = with_orphans(level, 5, 5);
-        let (mut controller, held) = (orphans(&world), world.liveness.held_orphans());
-        sweep(&world, &mut controller, 5).await;
-        assert_eq!((draining(&world), held.all().len(), is_alerting(&world)), (0, 5, true));
-        assert_eq!(held.release("released by ada").len(), 5);
-        world.reconcile(&mut controller);
-        assert_eq!(
-            (draining(&world), terminating(&world).len(), is_alerting(&world)),
-            (5, 0, false)
-        );
-        assert!(world.node("o0").administrative_reason.ends_with("; released by ada"));
-        (0..5).for_each(|number| finish_drain(&world, &format!("o{number}")));
-        world.reconcile(&mut controller);
-        assert_eq!(terminating(&world).len(), 5);
-    }
+    let world = with_orphans(5, 5);
+    let (mut controller, held) = (orphans(&world), world.liveness.held_orphans());
+    sweep(&world, &mut controller, 5).await;
+    assert_eq!((draining(&world), held.all().len(), is_alerting(&world)), (0, 5, true));
+    assert_eq!(held.release("released by ada").len(), 5);
+    world.reconcile(&mut controller);
+    assert_eq!((draining(&world), terminating(&world).len(), is_alerting(&world)), (5, 0, false));
+    assert!(world.node("o0").administrative_reason.ends_with("; released by ada"));
+    (0..5).for_each(|number| finish_drain(&world, &format!("o{number}")));
+    world.reconcile(&mut controller);
+    assert_eq!(terminating(&world).len(), 5);
 }
 
 #[tokio::test(flavor = "current_thread")]
 async fn approval_to_terminate_orphans_excludes_orphans_that_appear_later() {
-    let world = with_orphans(HIGHEST_LEVEL, 8, 0);
+    let world = with_orphans(8, 0);
     let (mut controller, held) = (orphans(&world), world.liveness.held_orphans());
     sweep(&world, &mut controller, 2).await;
     assert_eq!(held.release("released by ada").len(), 5);

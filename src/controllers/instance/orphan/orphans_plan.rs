@@ -135,7 +135,7 @@ impl Plan<'_> {
         }
         let (under_way, held): (Vec<_>, Vec<_>) = orphans
             .into_iter()
-            .partition(|(_, node)| node.is_some_and(|node| disposal.is_under_way(node)));
+            .partition(|(_, node)| node.is_some_and(|node| node.is_orphan_being_removed()));
         let silent = under_way.iter().filter(|(_, node)| node.is_some_and(Node::is_lost)).count();
         self.allowance = Some(allowance(self.fleet, self.provider, now_ms).saturating_sub(silent));
         let info = |(machine, node): (&Machine, Option<&Node>)| OrphanInfo {
@@ -178,7 +178,7 @@ impl Plan<'_> {
         }
         let node = self.disposal.node_of(machine);
         let is_exempt =
-            release.is_some() || node.is_some_and(|node| self.disposal.is_under_way(node));
+            release.is_some() || node.is_some_and(|node| node.is_orphan_being_removed());
         let note = release.map(|release| format!("; {release}")).unwrap_or_default();
         let mut obstacle = self.disposal.obstacle(self.provider, machine, &note);
         if let Some(left) = &mut self.allowance
@@ -222,7 +222,7 @@ impl Plan<'_> {
     /// Returns the machine's node ID if it differs from the machine ID. The state machine then
     /// needs it to find the node.
     fn differing_node_id(&self, machine: &Machine) -> Option<String> {
-        let node = self.disposal.node_of(machine).filter(|_| self.fleet.has_operations())?;
+        let node = self.disposal.node_of(machine)?;
         (node.id.as_str() != machine.id).then(|| node.id.to_string())
     }
 

@@ -1,6 +1,6 @@
 //! Tests that orphan cleanup never terminates a machine that has a record or may be running a job.
 
-use navarch_fleet::{HIGHEST_LEVEL, InstanceState, SchedulingState};
+use navarch_fleet::{InstanceState, SchedulingState};
 use navarch_proto::fleet::{
     ApplyFleetSpec, BreakerScope, CordonNode, DrainNode, PausePool, RecordBreaker, RecordOrphan,
     RecordPurchase, RecordTermination, RejectionCode, TerminateInstance,
@@ -153,9 +153,9 @@ async fn orphan_machine_is_kept_while_its_pool_is_paused_or_its_node_is_cordoned
     }
 }
 
-/// Returns a fleet at `level` that lists the orphan `stray` of pool `a`, whose node is idle.
-fn with_idle_orphan(level: u32) -> TestFleet {
-    let world = TestFleet::at_level(level, spec(vec![pool("a", 0, 5)]));
+/// Returns a fleet that lists the orphan `stray` of pool `a`, whose node is idle.
+fn with_idle_orphan() -> TestFleet {
+    let world = TestFleet::with_spec(spec(vec![pool("a", 0, 5)]));
     world.register("stray", "z1", Some("a"));
     world.heartbeat("stray", 0.0);
     world.cloud().list_from_now(vec![listed(&world, "stray", &[OURS, (labels::POOL, "a")])]);
@@ -205,26 +205,22 @@ async fn pausing_the_pool_opening_a_circuit_breaker_or_observe_mode_stops_orphan
         open_breaker(BreakerScope::Pool, "a"),
         observe(),
     ];
-    for (level, block) in
-        [1, HIGHEST_LEVEL].into_iter().flat_map(|level| blocks.iter().map(move |one| (level, one)))
-    {
-        let world = with_idle_orphan(level);
+    for block in &blocks {
+        let world = with_idle_orphan();
         let mut controller = start_drain(&world).await;
         world.accept(block.clone());
         finish_drain(&world, "stray");
         sweep(&world, &mut controller, 0).await;
-        if level == HIGHEST_LEVEL {
-            assert_eq!(world.reject(record_stray()), RejectionCode::Stale, "{block:?}");
-        }
+        assert_eq!(world.reject(record_stray()), RejectionCode::Stale, "{block:?}");
         world.cloud().list_from_now(vec![listed(&world, "no-node", &[OURS, (labels::POOL, "a")])]);
         sweep(&world, &mut controller, 4).await;
-        assert_eq!(terminating(&world), [""; 0], "level {level}, {block:?}");
+        assert_eq!(terminating(&world), [""; 0], "{block:?}");
     }
 }
 
 #[tokio::test(flavor = "current_thread")]
 async fn proposal_to_terminate_an_orphan_machine_is_rejected_until_its_node_is_drained() {
-    let world = with_idle_orphan(HIGHEST_LEVEL);
+    let world = with_idle_orphan();
     assert_eq!(world.reject(record_stray()), RejectionCode::Stale);
     start_drain(&world).await;
     assert_eq!(world.reject(record_stray()), RejectionCode::Stale);
@@ -233,17 +229,8 @@ async fn proposal_to_terminate_an_orphan_machine_is_rejected_until_its_node_is_d
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn orphan_is_drained_and_terminated_below_feature_level_two() {
-    let world = with_idle_orphan(1);
-    let mut controller = start_drain(&world).await;
-    finish_drain(&world, "stray");
-    world.reconcile(&mut controller);
-    assert_eq!(terminating(&world), ["stray"]);
-}
-
-#[tokio::test(flavor = "current_thread")]
 async fn terminating_an_orphan_machine_also_terminates_the_node_with_the_same_name() {
-    let world = with_idle_orphan(HIGHEST_LEVEL);
+    let world = with_idle_orphan();
     let machine = Machine {
         name: "stray".to_owned(),
         ..listed(&world, "m-7", &[OURS, (labels::INSTANCE, "i7")])
@@ -265,7 +252,7 @@ async fn terminating_an_orphan_machine_also_terminates_the_node_with_the_same_na
 
 #[tokio::test(flavor = "current_thread")]
 async fn orphan_machine_is_not_terminated_if_an_operator_drained_its_node() {
-    let world = with_idle_orphan(HIGHEST_LEVEL);
+    let world = with_idle_orphan();
     world
         .accept(Kind::DrainNode(DrainNode { node_id: "stray".to_owned(), ..DrainNode::default() }));
     finish_drain(&world, "stray");
@@ -280,7 +267,7 @@ async fn orphan_removal_is_canceled_when_the_machine_no_longer_needs_termination
     let report_only =
         reconfigure(|spec| spec.settings.get_or_insert_default().orphans_report_only = true);
     for change in [Some(report_only), Some(observe()), None] {
-        let world = with_idle_orphan(HIGHEST_LEVEL);
+        let world = with_idle_orphan();
         // An orphan's removal is canceled only after every provider has listed its machines.
         world.clouds["other"].list_from_now(Vec::new());
         let mut controller = start_drain(&world).await;
@@ -296,7 +283,7 @@ async fn orphan_removal_is_canceled_when_the_machine_no_longer_needs_termination
 
 #[tokio::test(flavor = "current_thread")]
 async fn new_leader_does_not_cancel_an_orphan_removal_in_progress() {
-    let mut world = with_idle_orphan(HIGHEST_LEVEL);
+    let mut world = with_idle_orphan();
     start_drain(&world).await;
     world.new_session();
     sweep(&world, &mut orphans(&world), 2).await;

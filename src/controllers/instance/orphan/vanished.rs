@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use futures::future::join_all;
-use navarch_fleet::{Feature, FleetState, Instance};
+use navarch_fleet::{FleetState, Instance};
 use navarch_proto::fleet::{FailInstance, FailureKind, proposal::Kind};
 use navarch_provider::{Machine, MachineState, ProviderError};
 use navarch_store::leader::{LeaderSession, Report};
@@ -70,15 +70,14 @@ impl Orphans {
                     continue;
                 }
             };
-            let is_certain = fleet.supports(Feature::LaunchFailures)
-                && (ended.is_some() || reason.is_some() || *lasting);
+            let is_certain = ended.is_some() || reason.is_some() || *lasting;
             if self.sends_heartbeats(&fleet, instance, leader.now_ms()) {
                 continue;
             }
             if !is_certain && breaker_check.is_stopped(instance) {
                 stopped += 1;
             } else if let Some(reason) = reason.filter(|_| is_certain) {
-                steps.push(Kind::FailInstance(launch_response::ended(&fleet, instance, &reason)));
+                steps.push(Kind::FailInstance(launch_response::ended(instance, &reason)));
             } else {
                 steps.push(gone(instance, is_certain, ended.as_ref()));
             }

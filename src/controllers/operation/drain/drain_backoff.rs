@@ -1,7 +1,6 @@
 use std::collections::BTreeMap;
 
 use navarch_fleet::{EventKind, FleetState};
-use navarch_proto::fleet::proposal::Kind;
 use navarch_util::doubled_ms;
 
 use crate::notify::event_mapping::{node_of, time_ms};
@@ -49,11 +48,6 @@ impl DrainBackoff {
     /// Returns whether the node is still in its backoff period.
     pub(crate) fn hold(&self, node_id: &str, now_ms: u64) -> bool {
         self.refused.get(node_id).is_some_and(|refusal| now_ms < refusal.until_ms)
-    }
-
-    /// Returns whether `step` would drain a node that is still in its backoff period.
-    pub(crate) fn forbid(&self, step: &Kind, now_ms: u64) -> bool {
-        matches!(step, Kind::DrainNode(drain) if self.hold(&drain.node_id, now_ms))
     }
 
     fn refuse(&mut self, node_id: &str, at_ms: u64) {

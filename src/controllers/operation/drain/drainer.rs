@@ -2,8 +2,7 @@ use std::{collections::VecDeque, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use navarch_fleet::{
-    EventKind, Feature, FleetState, LogTime, Node, Occupancy, SchedulerStatus, SchedulingState,
-    Testimony,
+    EventKind, FleetState, LogTime, Node, Occupancy, SchedulerStatus, SchedulingState, Testimony,
 };
 use navarch_host::Instant;
 use navarch_notify::{DrainStatus, Notice, Notifier, NotifyError};
@@ -16,9 +15,8 @@ use navarch_store::{
     liveness::Liveness,
 };
 
-use super::drains::{accept, conclude, finish};
+use super::drains::{accept, conclude};
 use crate::{
-    compat,
     keyed_calls::{BusyKeys, KeyedCalls},
     notify::notifiers::{Notifiers, Workloads},
     periods::{BUSY_PERIOD, IDLE_PERIOD},
@@ -78,8 +76,7 @@ impl Drainer {
         let nodes = fleet.inactive_nodes().filter(|node| {
             let id = node.id.as_str().to_owned();
             let timers = if is_finished(node) { &self.rechecks } else { &self.retries };
-            is_followed(fleet, node)
-                && !compat::drainer::is_presumed_dead(node)
+            is_followed(node)
                 && Workloads::of(fleet, node.pool.as_ref()) == Workloads::Notified
                 && !self.calls.is_busy(&id)
                 && timers.is_due(&id, now)
@@ -119,7 +116,7 @@ impl Drainer {
                     true => &format!("the workload system reported the node as drained: {message}"),
                     false => why_free(&fleet, &self.liveness, &node),
                 };
-                conclude(&fleet, &node, &seen, why.trim_end_matches([':', ' ']), answered_at)
+                conclude(&fleet, &node, &seen, why.trim_end_matches([':', ' ']))
             }
             Err(NotifyError::Refused(words)) if !is_accepted(&node) => Some(refuse(&node, &words)),
             Err(error) => {
@@ -146,21 +143,16 @@ impl Drainer {
     /// Returns the proposal for a drain that needs no further answer from the workload system.
     fn step(&self, fleet: &FleetState, node: &Node, now: LogTime) -> Option<Kind> {
         let workloads = Workloads::of(fleet, node.pool.as_ref());
-        if workloads == Workloads::Scheduler || !is_followed(fleet, node) {
+        if workloads == Workloads::Scheduler || !is_followed(node) {
             return None;
-        }
-        if compat::drainer::is_presumed_dead(node) {
-            return Some(finish(node, "the node is lost, so the drain has nothing to wait for"));
         }
         let seen = self.liveness.observe(fleet, node, now);
         let why = why_free(fleet, &self.liveness, node);
         // Only a new answer from the workload system finishes a drain.
-        let awaits_answer = workloads == Workloads::Notified
-            && seen.occupancy == Occupancy::Free
-            && !compat::drainer::is_overdue(fleet, node, now);
+        let awaits_answer = workloads == Workloads::Notified && seen.occupancy == Occupancy::Free;
         match awaits_answer {
             true => None,
-            false => conclude(fleet, node, &seen, why, now)
+            false => conclude(fleet, node, &seen, why)
                 .or_else(|| waits_for(fleet, node, &seen.occupancy)),
         }
     }
@@ -174,9 +166,9 @@ impl Drainer {
     }
 }
 
-/// Returns whether the node's drain is unfinished, or an operation may still depend on its result.
-fn is_followed(fleet: &FleetState, node: &Node) -> bool {
-    matches!(node.administrative, SchedulingState::Draining(one) if !compat::drainer::is_final(fleet, one))
+/// Returns whether the node has a drain. An operation may still depend on a finished one.
+fn is_followed(node: &Node) -> bool {
+    matches!(node.administrative, SchedulingState::Draining(_))
 }
 
 /// Says why a node is free, if no workload system reports its work.
@@ -211,8 +203,7 @@ fn waits_for(fleet: &FleetState, node: &Node, occupancy: &Occupancy) -> Option<K
     let node_id = node.id.as_str().to_owned();
     let record = SchedulerNodeRecord { node_id, waits_for: occupancy.work(), ..Default::default() };
     // Any change of the node's record would make the answer to a pending notification stale.
-    let is_news = fleet.supports(Feature::SchedulerStatus)
-        && !is_finished(node)
+    let is_news = !is_finished(node)
         && (is_accepted(node) || !fleet.has_workload_system(node))
         && node.scheduler != SchedulerStatus::of_record(&record);
     is_news.then(|| {
@@ -255,7 +246,7 @@ impl Controller for Drainer {
     }
 
     fn period(&self, fleet: &FleetState, _: u64) -> Duration {
-        let waits = fleet.inactive_nodes().any(|node| is_followed(fleet, node));
+        let waits = fleet.inactive_nodes().any(|node| is_followed(node));
         if waits { BUSY_PERIOD } else { IDLE_PERIOD }
     }
 
@@ -280,7 +271,7 @@ impl Controller for Drainer {
         }
         self.follow(leader, &mut report).await;
         let fleet = leader.view().fleet;
-        let is_kept = |node: Option<&Arc<Node>>| node.is_some_and(|node| is_followed(&fleet, node));
+        let is_kept = |node: Option<&Arc<Node>>| node.is_some_and(|node| is_followed(node));
         self.retries.retain(|id| fleet.node(id).is_some_and(|node| !is_finished(node)));
         self.rechecks.retain(|id| is_kept(fleet.node(id)));
         self.liveness.witnesses().retain_webhooks(|number| {

@@ -1,5 +1,5 @@
 use navarch_fleet::{EventKind, SchedulingState};
-use navarch_proto::fleet::{ApplyFleetSpec, DeclareLost, DrainNode, NotifierSpec, UncordonNode};
+use navarch_proto::fleet::{ApplyFleetSpec, DeclareLost, DrainNode, NotifierSpec};
 
 use super::*;
 use crate::testing::{
@@ -8,14 +8,10 @@ use crate::testing::{
 };
 
 fn world(notifier: &str) -> TestFleet {
-    world_at(navarch_fleet::HIGHEST_LEVEL, notifier)
-}
-
-fn world_at(level: u32, notifier: &str) -> TestFleet {
     let mut whole = spec(vec![pool("a", 0, 5)]);
     let notifier = NotifierSpec { r#type: notifier.to_owned(), ..crate::testing::webhook() };
     whole.settings.get_or_insert_default().notifier = Some(notifier);
-    let world = TestFleet::at_level(level, whole);
+    let world = TestFleet::with_spec(whole);
     world.running("i1", "a");
     world
 }
@@ -93,29 +89,6 @@ async fn drained_node_that_gets_work_is_draining_again_without_its_old_deadline(
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn unacknowledged_drain_finishes_at_its_deadline_below_feature_level_3() {
-    let world = world_at(2, "webhook");
-    drain(&world, world.now_ms() + 3_600_000);
-    world.advance(3_599).await;
-    assert_eq!(finished(&world), None);
-    world.advance(1).await;
-    let reason = "maintenance; the drain's deadline passed; the work is unknown: the workload \
-                  system has not been asked yet";
-    assert_eq!(finished(&world).as_deref(), Some(reason));
-    world.reconcile(&mut world.drainer());
-    // A drain without a deadline waits indefinitely, and a later drain request can set a deadline.
-    world.accept(Kind::UncordonNode(UncordonNode {
-        node_id: "m-i1".to_owned(),
-        ..UncordonNode::default()
-    }));
-    drain(&world, 0);
-    world.advance(86_400).await;
-    assert_eq!(finished(&world), None);
-    drain(&world, world.now_ms());
-    assert!(finished(&world).is_some(), "forced");
-}
-
-#[tokio::test(flavor = "current_thread")]
 async fn manual_drain_keeps_waiting_for_the_webhook_when_the_node_is_lost() {
     let world = world("webhook");
     drain(&world, 0);
@@ -124,26 +97,6 @@ async fn manual_drain_keeps_waiting_for_the_webhook_when_the_node_is_lost() {
     assert_eq!(finished(&world), None);
     world.reconcile(&mut world.drainer());
     assert!(!world.workloads.take_calls().is_empty());
-}
-
-#[tokio::test(flavor = "current_thread")]
-async fn drain_of_lost_node_finishes_immediately_below_feature_level_2() {
-    let world = world_at(1, "webhook");
-    drain(&world, 0);
-    let node_revision = world.node("m-i1").revision.0;
-    let node_id = "m-i1".to_owned();
-    world.accept(Kind::DeclareLost(DeclareLost {
-        node_id,
-        node_revision,
-        ..DeclareLost::default()
-    }));
-    assert!(finished(&world).is_some());
-    world.reconcile(&mut world.drainer());
-    assert_eq!(
-        world.workloads.take_calls(),
-        [""; 0],
-        "the workload system must not be called for a lost node"
-    );
 }
 
 #[tokio::test(flavor = "current_thread")]
@@ -236,11 +189,10 @@ async fn failed_drain_notification_is_retried_with_backoff() {
 
 #[tokio::test(flavor = "current_thread")]
 async fn forced_drain_still_sends_a_drain_notification() {
-    let world = world_at(2, "webhook");
+    let world = world("webhook");
     drain(&world, world.now_ms());
     world.reconcile(&mut world.drainer());
     assert_eq!(world.workloads.take_calls(), ["drain m-i1: maintenance"]);
-    assert_eq!(state(&world).0, "drained");
 }
 
 #[tokio::test(flavor = "current_thread")]

@@ -1,11 +1,7 @@
 //! Builds the proposals that follow a drain's progress, for every kind of workload system.
 
-use navarch_fleet::{
-    Feature, FleetState, LogTime, Node, Observed, Occupancy, SchedulingState, Step,
-};
+use navarch_fleet::{FleetState, Node, Observed, Occupancy, SchedulingState, Step};
 use navarch_proto::fleet::{AcceptDrain, FinishDrain, ReopenDrain, proposal::Kind};
-
-use crate::compat;
 
 /// Returns the proposal that brings a node's drain in line with an observation. `why_free` is the
 /// reason for finishing the drain of a free node.
@@ -14,7 +10,6 @@ pub(crate) fn conclude(
     node: &Node,
     seen: &Observed,
     why_free: &str,
-    now: LogTime,
 ) -> Option<Kind> {
     let SchedulingState::Draining(drain) = node.administrative else { return None };
     match (&seen.occupancy, drain.drained) {
@@ -27,10 +22,7 @@ pub(crate) fn conclude(
             let is_open = !is_checked && fleet.can_reopen_drain(node);
             let (node_id, node_revision) = (node.id.to_string(), node.revision.0);
             let reopen = ReopenDrain { node_id, node_revision, work: seen.occupancy.work() };
-            (fleet.supports(Feature::Occupancy) && is_open).then_some(Kind::ReopenDrain(reopen))
-        }
-        (occupancy, false) if compat::drainer::gives_up(fleet, node, seen, now) => {
-            Some(finish(node, &gave_up(occupancy)))
+            is_open.then_some(Kind::ReopenDrain(reopen))
         }
         _ => None,
     }

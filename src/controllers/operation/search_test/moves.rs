@@ -254,7 +254,7 @@ impl State {
         let due = due_changes(&fleet, [NODE], now).pop();
         let whole = self.observed_within(&RepairScope::Node);
         if let Some(kind) =
-            due.or_else(|| self.record()).or_else(|| conclude(fleet, node, &whole, "free", now))
+            due.or_else(|| self.record()).or_else(|| conclude(fleet, node, &whole, "free"))
         {
             return Some(kind);
         }
