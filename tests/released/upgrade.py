@@ -43,8 +43,13 @@ class Group:
         for name in names:
             self.replicas[name] = self.processes.enter_context(Running(self.binary, *alone(self.data, name)))
 
-    def wait(self, what: str, condition: Callable[[], object], witness: Running | None = None) -> None:
-        problems = (witness or self.replicas["r1"]).wait_until_ok(lambda: [] if condition() else ["timed out"])
+    def run(self, *arguments: str | Path) -> None:
+        done = verbs.run(self.binary, "--server", f"127.0.0.1:{PORT}", *arguments)
+        if done.returncode != 0:
+            raise Failure(done.stderr)
+
+    def wait(self, what: str, condition: Callable[[], object]) -> None:
+        problems = self.replicas["r1"].wait_until_ok(lambda: [] if condition() else ["timed out"])
         if problems:
             raise Failure(f"{what}: {problems}")
 
@@ -53,15 +58,18 @@ class Group:
         return {int(file.name.split("-")[1]) for file in self.data.rglob("level-*.snapshot")}
 
     def expect_raise(self) -> None:
-        self.wait("a leader", lambda: call(PORT, "OperatorService/GetLevel", {}).get("level", 0) >= OPERATING_LEVEL)
+        self.wait("a leader", lambda: call(PORT, "ReplicaService/GetLevel", {}).get("level", 0) >= OPERATING_LEVEL)
         if min(self.backups(), default=None) != OLD_LEVELS.get(self.release):
             raise Failure(f"there are backups of the levels {self.backups()}")
 
     def expect_repair(self) -> None:
         """Acts as the agent of a new node whose GPU needs a reset."""
+        config = self.data / "with-pool.yaml"
+        pool = "\npools:\n  new: {external: {}, mode: repair, health: {unhealthy_after: 1}}\n"
+        config.write_text((self.data / "r1.yaml").read_text().replace("\npools:\n", pool))
+        self.run("apply", "-f", config)
         # The stored nodes have no agents, and their silence would open the fleet's breaker.
-        override = ["breaker", "override", "fleet", "--for", "1h", "--reason", "test"]
-        self.wait("the override", lambda: verbs.run(self.binary, "--server", f"127.0.0.1:{PORT}", *override).returncode == 0)
+        self.run("breaker", "override", "fleet", "--for", "1h", "--reason", "test")
         name = "faulty-0"
         register(name)
         report(name, "HEALTH_EVENT_TYPE_XID", xid_code="48")

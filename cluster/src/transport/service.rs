@@ -2,10 +2,7 @@ use std::{pin::Pin, sync::Arc, time::Duration};
 
 use futures::{Stream, StreamExt as _};
 use navarch_proto::peer::{self, peer_service_server::PeerService, read_index_reply};
-use openraft::{
-    async_runtime::watch::WatchReceiver as _,
-    raft::{AppendError, TransferLeaderRequest},
-};
+use openraft::raft::{AppendError, TransferLeaderRequest};
 use tokio::sync::mpsc;
 use tonic::{Request, Response, Status, Streaming};
 

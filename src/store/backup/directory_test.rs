@@ -5,7 +5,10 @@ use navarch_fleet::FleetState;
 use tempfile::TempDir;
 
 use super::*;
-use crate::backup::testing::{chunks_of, files, snapshot_of};
+use crate::backup::{
+    Owner,
+    testing::{chunks_of, files, snapshot_of},
+};
 
 /// The time at which the tests start: 2026-12-18T05:00:00Z.
 const START_MS: u64 = 1_797_570_000_000;

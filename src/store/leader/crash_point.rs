@@ -22,7 +22,7 @@ pub(super) fn is_enabled() -> bool {
 
 /// Records that a crash point was reached, and kills the process if the point is armed. `name` is
 /// called only when crash points are enabled.
-pub(super) fn pass(name: impl FnOnce() -> String) {
+pub(crate) fn pass(name: impl FnOnce() -> String) {
     let Some(folder) = &*FOLDER else { return };
     let name = name();
     if fs::remove_file(folder.join(format!("{name}.armed"))).is_ok() {
