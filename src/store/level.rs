@@ -110,13 +110,8 @@ impl FleetStore {
             );
             return Err(ProposeError::NotProposed { reason });
         }
-        self.require_level(required_level(kind)).await
-    }
-
-    /// Checks that the group is at feature level `needed` or higher. The error explains what blocks
-    /// the level.
-    pub async fn require_level(&self, needed: u32) -> Result<(), ProposeError> {
-        if needed <= self.view().fleet.level() {
+        let needed = required_level(kind);
+        if needed <= level {
             return Ok(());
         }
         Err(precondition(self.next_level().await.refusal(needed)))
