@@ -306,3 +306,24 @@ fn bugs_injected_for_testing_are_excluded_from_default_builds() {
         assert!(!reads || home, "{name} names the variable that `navarch_host::planted` reads");
     }
 }
+
+/// Returns the Rust files outside the `exempt` folders that contain one of `patterns`.
+fn sources_with(patterns: &[&str], exempt: &[&str]) -> Vec<String> {
+    let is_exempt = |name: &str| name == file!() || exempt.iter().any(|one| name.starts_with(one));
+    let sources = files(&["rs"]).into_iter().filter(|(name, _)| !is_exempt(name));
+    let found = sources.filter(|(_, text)| patterns.iter().any(|one| text.contains(one)));
+    found.map(|(name, _)| name).collect()
+}
+
+#[test]
+fn only_the_replay_of_logs_depends_on_old_feature_levels() {
+    let checks = ["Feature::", ".supports(", ".has_operations()", "LIFECYCLE_LEVEL"];
+    let found = sources_with(&checks, &["src/fleet/", "cluster/"]);
+    assert!(found.is_empty(), "a running group has all features up to level 4: {found:?}");
+}
+
+#[test]
+fn nothing_is_deprecated() {
+    let found = sources_with(&["#[deprecated"], &[]);
+    assert!(found.is_empty(), "delete the item, and add a step to the changelog: {found:?}");
+}
