@@ -208,6 +208,7 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
                 .with_source(Box::new(scheduler::dead_machines::StrandedPods(schedulers.clone())))
                 .with_source(Box::new(schedulers))
                 .with_source(Box::new(alert::sources::Agents(Arc::clone(liveness))))
+                .with_source(Box::<alert::outdated_agents::OutdatedAgents>::default())
                 .with_source(Box::new(Arc::clone(&providers.counts)))
                 .with_source(Box::new(OrphanAlerts(Arc::clone(liveness)))),
         ),
