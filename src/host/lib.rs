@@ -30,9 +30,7 @@ mod fake_clock;
 mod file_limit;
 mod guard;
 mod happy_eyeballs;
-mod hex;
 mod instant;
-mod lock;
 #[doc(hidden)]
 pub mod log_queue;
 mod network;
@@ -53,7 +51,10 @@ pub use environment::Environment;
 pub use fake_clock::FakeClock;
 pub use guard::{PluginCallError, guarded, panic_message};
 pub use instant::Instant;
+// This mutex is never poisoned. A replica survives the panic of a plugin or a controller, and its
+// other tasks must not fail in turn.
 pub use network::{Acceptor, ByteStream, Detached, Network, ServerSocket, Stream, SystemNetwork};
+pub use parking_lot::{Mutex, MutexGuard};
 pub use program::{ProgramEnd, run_program, run_program_with_input};
 pub use shared_rng::SharedRng;
 pub use spawner::{Spawner, SystemSpawner, TaskHandle};
@@ -65,8 +66,6 @@ pub use self::{
     crypto::{crypto_provider, install_crypto_provider, listener_crypto_provider},
     environment::TOKEN_VARIABLES,
     file_limit::FileLimit,
-    hex::hex,
-    lock::{Mutex, MutexGuard},
     network::listen_addresses,
     open_files::{open_files_limit, raise_open_files},
     plain_text::plain_text,

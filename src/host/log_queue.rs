@@ -1,18 +1,18 @@
 //! Writes log lines to standard error. After [`start`], a thread does that, so that a full disk or a
 //! pipe that is not read stalls no task. Lines that cannot be written are dropped and counted.
+//!
+//! `tracing-appender` does not fit. It drops the newest lines, which explain an exit, does not count
+//! failed writes, and blocks on standard output at exit if its queue is full.
 
 use std::{
     collections::VecDeque,
     io::{self, Write},
-    sync::{
-        Condvar, MutexGuard, PoisonError,
-        atomic::{AtomicU64, Ordering},
-    },
+    sync::atomic::{AtomicU64, Ordering},
     thread,
     time::Duration,
 };
 
-use crate::Mutex;
+use parking_lot::{Condvar, Mutex};
 
 /// The size of the lines that may wait, which covers a burst of several thousand.
 const CAPACITY_BYTES: usize = 2 << 20;
@@ -56,15 +56,9 @@ pub fn write(line: String) {
 pub fn flush() {
     let mut state = QUEUE.state.lock();
     for _ in 0..FLUSH_LINES {
-        if state.bytes == 0 {
+        if state.bytes == 0 || QUEUE.written.wait_for(&mut state, PATIENCE).timed_out() {
             return;
         }
-        let waited = QUEUE.written.wait_timeout(state, PATIENCE);
-        let (next, wait) = waited.unwrap_or_else(PoisonError::into_inner);
-        if wait.timed_out() {
-            return;
-        }
-        state = next;
     }
 }
 
@@ -117,9 +111,8 @@ impl Queue {
     }
 
     fn write_next(&self, writer: &mut Writer<impl Write, impl Fn(u64) -> String>) {
-        let is_empty = |state: &mut State| state.lines.is_empty();
-        let waited = self.pushed.wait_while(self.state.lock(), is_empty);
-        let mut state: MutexGuard<'_, State> = waited.unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
+        self.pushed.wait_while(&mut state, |state| state.lines.is_empty());
         let line = state.lines.pop_front().unwrap_or_default();
         drop(state);
         if writer.write(&line, self.dropped.load(Ordering::Relaxed)).is_err() {

@@ -9,10 +9,10 @@ mod owner;
 mod reports;
 mod workloads;
 
-use std::sync::{Arc, MutexGuard};
+use std::sync::Arc;
 
 use navarch_fleet::{FleetState, RolloutId};
-use navarch_host::Mutex;
+use navarch_host::{Mutex, MutexGuard};
 use navarch_proto::api::NodeStatus;
 
 pub(crate) use self::{
