@@ -30,7 +30,10 @@ pub const RELEASE_AFTER_MS: u64 = 10 * MINUTE;
 pub const WARNING_LASTS_MS: u64 = HOUR;
 
 /// What Navarch does about a problem, from least to most disruptive.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::EnumString, strum::IntoStaticStr,
+)]
+#[strum(serialize_all = "kebab-case")]
 pub enum Action {
     /// The problem is not reported.
     Off,
@@ -53,7 +56,7 @@ impl Action {
 
     /// Returns the action's name as written in the configuration file.
     pub fn name(self) -> &'static str {
-        ["off", "warn", "hold", "reset-gpu", "reboot", "replace"][self as usize]
+        self.into()
     }
 }
 
@@ -216,7 +219,7 @@ impl Rule {
 
     fn configured(default: Self, name: &str, pool: &MachineChecks) -> Self {
         let Some(set) = pool.checks.get(name) else { return default };
-        let action = Action::ALL.into_iter().find(|one| one.name() == set.action);
+        let action = set.action.parse::<Action>().ok();
         Self {
             action: action.unwrap_or(default.action),
             after_ms: set.after_ms.unwrap_or(default.after_ms),

@@ -69,7 +69,7 @@ fn read_xid_actions(file: &Section<'_>) -> XidActions {
             section.problem(key, "the key must be an XID number, as in `63: reset-gpu`");
             return None;
         };
-        Some((code, Action::named(&section.choice(key, &Action::names())?)?))
+        Some((code, section.choice(key, <Action as strum::VariantNames>::VARIANTS)?.parse().ok()?))
     };
     section.entries().filter_map(|entry| action(&entry.key)).collect()
 }

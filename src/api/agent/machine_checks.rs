@@ -52,7 +52,7 @@ pub(super) fn complete(api: &Api, report: &mut ReportHealthRequest) {
 /// agent may have used old settings, because it learns of changes only from the response to this
 /// report.
 fn limit_action(pool: &MachineChecks, result: &mut HealthCheckResult) {
-    let named = |name: &String| Action::ALL.into_iter().find(|one| one.name() == name);
+    let named = |name: &String| name.parse::<Action>().ok();
     let (name, details) = (&result.check_name, &result.details);
     let asked = details.get(REPAIR).and_then(named).unwrap_or(Action::Hold);
     if result.status() == HealthStatus::Unhealthy

@@ -8,7 +8,10 @@ use crate::{
 };
 
 /// The set of nodes that a breaker covers.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::EnumString, strum::IntoStaticStr,
+)]
+#[strum(serialize_all = "kebab-case")]
 pub enum BreakerScope {
     /// All nodes.
     Fleet,
@@ -21,23 +24,15 @@ pub enum BreakerScope {
 }
 
 impl BreakerScope {
-    /// The breaker scopes that exist at all feature levels, which excludes `Domain`.
-    pub const ALL: [Self; 3] = [Self::Fleet, Self::Pool, Self::Zone];
-
     /// Returns the scope that has this name on the wire.
     #[doc(hidden)]
     pub fn named(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().chain([Self::Domain]).find(|one| one.as_str() == name)
+        name.parse().ok()
     }
 
     /// Returns the scope's name on the wire.
     pub fn as_str(self) -> &'static str {
-        match self {
-            Self::Fleet => "fleet",
-            Self::Pool => "pool",
-            Self::Zone => "zone",
-            Self::Domain => "domain",
-        }
+        self.into()
     }
 }
 

@@ -1,11 +1,10 @@
-use std::fmt;
-
 use navarch_proto::{api, fleet::FailureKind};
 
 use crate::wording::wording;
 
 /// The lifecycle state of an instance.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::Display)]
+#[strum(serialize_all = "snake_case")]
 pub enum InstanceState {
     /// The launch request is recorded, and the provider has given no final response.
     Provisioning,
@@ -31,19 +30,6 @@ impl InstanceState {
         Self::Terminated,
         Self::Failed,
     ];
-}
-
-impl fmt::Display for InstanceState {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(match self {
-            Self::Provisioning => "provisioning",
-            Self::PendingRegistration => "pending_registration",
-            Self::Running => "running",
-            Self::Terminating => "terminating",
-            Self::Terminated => "terminated",
-            Self::Failed => "failed",
-        })
-    }
 }
 
 /// Whether a failed instance still has a machine that costs money.

@@ -1,4 +1,4 @@
-use std::{collections::BTreeMap, fmt, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc};
 
 use navarch_proto::api::{self, NodeCommandType};
 
@@ -46,7 +46,8 @@ impl NodeCommand {
 }
 
 /// The progress of a node command.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, strum::Display)]
+#[strum(serialize_all = "kebab-case")]
 pub enum CommandState {
     /// The command awaits delivery to the agent.
     Queued,
@@ -81,18 +82,6 @@ impl CommandState {
             },
             Self::Succeeded | Self::Failed | Self::Expired => self,
         }
-    }
-}
-
-impl fmt::Display for CommandState {
-    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str(match self {
-            Self::Queued => "queued",
-            Self::Delivered => "delivered",
-            Self::Succeeded => "succeeded",
-            Self::Failed => "failed",
-            Self::Expired => "expired",
-        })
     }
 }
 

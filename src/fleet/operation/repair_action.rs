@@ -3,7 +3,10 @@
 use navarch_proto::fleet::PoolSpec;
 
 /// A repair for an unhealthy node. Variants are sorted from least to most disruptive.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, strum::EnumString, strum::IntoStaticStr,
+)]
+#[strum(serialize_all = "kebab-case")]
 pub enum RepairAction {
     /// The agent resets all GPUs.
     ResetGpu,
@@ -48,17 +51,12 @@ impl RepairAction {
 
     /// Returns the name used in a pool's `repair` list, in health events and in agent diagnostics.
     pub fn name(self) -> &'static str {
-        match self {
-            Self::ResetGpu => "reset-gpu",
-            Self::Reboot => "reboot",
-            Self::RepairHost => "repair-host",
-            Self::Replace => "replace",
-        }
+        self.into()
     }
 
     /// Parses a repair action from its name.
     pub fn named(name: &str) -> Option<Self> {
-        Self::ALL.into_iter().find(|action| action.name() == name)
+        name.parse().ok()
     }
 
     /// Returns the repair to escalate to if this one does not help.

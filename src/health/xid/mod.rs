@@ -10,7 +10,10 @@ use prost_types::Timestamp;
 const CATALOG: &str = include_str!("catalogue.tsv");
 
 /// The action needed to recover a GPU from an XID.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(
+    Clone, Copy, Debug, PartialEq, Eq, strum::EnumString, strum::IntoStaticStr, strum::VariantNames,
+)]
+#[strum(serialize_all = "kebab-case")]
 pub(super) enum Action {
     /// No action is needed.
     None,
@@ -31,26 +34,8 @@ pub(super) type XidActions = BTreeMap<u32, Action>;
 
 impl Action {
     /// Each action with its name in policy files.
-    const NAMES: [(&str, Self); 6] = [
-        ("none", Self::None),
-        ("restart-app", Self::RestartApp),
-        ("reset-gpu", Self::ResetGpu),
-        ("reboot", Self::Reboot),
-        ("replace", Self::Replace),
-        ("inspect", Self::Inspect),
-    ];
-
-    /// Returns the action names accepted in policy files.
-    pub(super) fn names() -> [&'static str; 6] {
-        Self::NAMES.map(|(name, _)| name)
-    }
-
-    pub(super) fn named(name: &str) -> Option<Self> {
-        Self::NAMES.iter().find(|(known, _)| *known == name).map(|(_, action)| *action)
-    }
-
     pub(super) fn name(self) -> &'static str {
-        Self::NAMES.iter().find(|(_, action)| *action == self).map_or("", |(name, _)| name)
+        self.into()
     }
 }
 
@@ -66,7 +51,7 @@ static ENTRIES: LazyLock<BTreeMap<u32, Entry>> = LazyLock::new(|| {
     let entry = |line: &'static str| {
         let mut fields = line.split('\t');
         let code = fields.next()?.parse().ok()?;
-        let action = Action::named(fields.next()?);
+        let action = fields.next()?.parse().ok();
         Some((code, Entry { action, meaning: fields.next()? }))
     };
     lines.filter_map(entry).collect()
@@ -203,7 +188,7 @@ mod tests {
         for line in lines.clone() {
             let fields: Vec<_> = line.split('\t').collect();
             let &[code, action, meaning] = fields.as_slice() else { panic!("{line:?}") };
-            assert!(action == "text" || Action::named(action).is_some(), "{line:?}");
+            assert!(action == "text" || action.parse::<Action>().is_ok(), "{line:?}");
             assert!(!meaning.is_empty(), "{line:?}");
             let code = code.parse().unwrap();
             assert!(code > last, "codes must be unique and ascending: {line:?}");
