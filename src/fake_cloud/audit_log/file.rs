@@ -1,6 +1,7 @@
 use std::{
     fs::{File, OpenOptions, TryLockError},
     io::{self, BufReader, Seek, SeekFrom},
+    os::unix::fs::OpenOptionsExt as _,
     path::{Path, PathBuf},
 };
 
@@ -42,7 +43,8 @@ impl AuditLogFile {
     ) -> Result<(Self, Replay), FakeCloudError> {
         let fault = |source| FakeCloudError::Ledger { path: path.to_owned(), source };
         let mut options = OpenOptions::new();
-        options.read(true).append(true).create(true);
+        // A launch request has the machine's user data.
+        options.read(true).append(true).create(true).mode(0o600);
         let file = options.open(path).map_err(fault)?;
         file.try_lock().map_err(|error| match error {
             TryLockError::WouldBlock => FakeCloudError::LedgerInUse { path: path.to_owned() },
