@@ -1,5 +1,6 @@
 # A production fleet: a Slurm partition on AWS, with repairs, spares, a cost budget, alerts and single sign-on.
-# `navarch init` writes each replica's own settings: addresses, TLS, tokens and backups.
+# `navarch init` writes each replica's own settings: addresses, TLS, tokens and backups. Add the URLs of Slurm and of
+# the identity provider to `server.secrets` there, under SLURM_JWT and OIDC_SECRET.
 # docs/configuration.md lists what this file needs. All names, IDs and prices are examples.
 
 server:
