@@ -129,9 +129,9 @@ pools:
         let environment = CloudApi::Aws.environment();
         let options = GroupOptions { replicas: 1, fleet, environment, ..group() };
         let rig = Self { group: Group::start(&turn.host, options).await.unwrap(), account };
-        until(&turn.host, "feature level 2 and the pools", LIMIT, || async {
+        until(&turn.host, "the pools", LIMIT, || async {
             let status = rig.json("status").await;
-            let is_ready = status["level"].as_u64() >= Some(2) && status["pools"][2].is_object();
+            let is_ready = status["pools"][2].is_object();
             if is_ready { Ok(()) } else { Err(status.to_string()) }
         })
         .await

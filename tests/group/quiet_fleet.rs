@@ -24,15 +24,10 @@ pub(super) async fn metric(group: &Group, index: usize, name: &str) -> f64 {
     value.unwrap_or_else(|| panic!("no {name} in {text}")).parse().unwrap()
 }
 
-/// Starts a group at the highest feature level with node `n`, whose secret is `s`.
+/// Starts a group with node `n`, whose secret is `s`.
 async fn start(turn: &Turn, options: GroupOptions) -> (Group, Client) {
     let group = Group::start(&turn.host, options).await.unwrap();
     let client = group.client().unwrap();
-    let raised = until(&turn.host, "level 2", LIMIT, || async {
-        let level = call::<rpc::GetFleetStatus>(&client, Default::default()).await.level;
-        if level >= 2 { Ok(()) } else { Err(level.to_string()) }
-    });
-    raised.await.unwrap();
     let secret_hash = blake3::hash(b"s").as_bytes().to_vec();
     let node = api::RegisterNodeRequest { node_id: "n".into(), secret_hash, ..Default::default() };
     let created = cli_output(group.address(0), "token create joiner --role join").await;

@@ -268,7 +268,7 @@ class Group:
     def __init__(self, programs: Programs, cases: list[Case]) -> None:
         self.replica = Replica(programs, POOLS, free_port(), more="health_check_interval: 5s")
         self.cases, self.trees = cases, {case.name: Tree(programs.folder.parent / case.name) for case in cases}
-        wait_for("feature level 2", lambda: self.replica.query("pool get each"))
+        wait_for("the pools", lambda: self.replica.query("pool get each"))
         for case in cases:
             tree = self.trees[case.name]
             case.before(tree)

@@ -155,7 +155,6 @@ pools:
     )
     .await
     .unwrap();
-    // A pool with a preflight check is configured only after the group has reached feature level 1.
     let scaled = until(&turn.host, "the pool", LIMIT, || async {
         let scaled = cli_output(&group.addresses().join(","), "pool scale lab --nodes 1").await;
         if scaled.starts_with("0 ") { Ok(()) } else { Err(scaled) }
