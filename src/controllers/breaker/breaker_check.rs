@@ -29,18 +29,6 @@ impl<'a> BreakerCheck<'a> {
         Self { fleet, liveness, missing_instances, now_ms, ratios: OnceCell::new() }
     }
 
-    /// Returns why a breaker that is recorded as open blocks replacing `node`, if one does.
-    pub(crate) fn recorded(&self, node: &Node) -> Option<String> {
-        let now = LogTime::from_ms(self.now_ms);
-        let (key, breaker) = self.fleet.stopped_by(node, now)?;
-        Some(format!("stopped by the circuit breaker of {key:#}: {}", breaker.reason(now)))
-    }
-
-    /// Returns why a breaker that is open or about to open blocks replacing `node`, if one does.
-    pub(crate) fn reason(&self, node: &Node) -> Option<String> {
-        self.recorded(node).or_else(|| self.imminent(node))
-    }
-
     /// Returns why a breaker that is about to open blocks replacing `node`, if one does.
     pub(crate) fn imminent(&self, node: &Node) -> Option<String> {
         self.ratios().breaker_check(node).map(|key| about_to_open(&key))

@@ -9,7 +9,7 @@ use super::{
     error::SwarmError,
     operator::Operator,
     oracle::{Oracle, Violation},
-    scenario::{Action, Command, Event, Fault, Scenario, flow},
+    scenario::{Action, Event, Fault, Scenario, flow},
     setup::pool_name,
     time::{MINUTE, NEVER, SECOND, START, after, elapsed},
     world::{SharedWorld, World},

@@ -422,7 +422,7 @@ impl Machine {
         for fault in &mut self.faults {
             fault.is_overridden = fault.reported_at.is_some();
         }
-        for notice in self.notices.iter_mut().skip(first) {
+        for notice in &mut self.notices {
             notice.is_overridden = notice.reported_at.is_some();
         }
     }
