@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use navarch_cluster::{Replica, ReplicaConfig, StartError};
+use navarch_cluster::{Replica, ReplicaConfig};
 use navarch_config::BackupConfig;
 use navarch_controllers::{EarlierBackup, FindEarlierBackup};
 use navarch_fleet::FleetState;
@@ -40,10 +40,10 @@ fn settings(options: &Options) -> BackupConfig {
 }
 
 /// Returns the interval that the environment sets.
-pub(super) fn interval_override() -> Result<Option<Duration>, StartError> {
+pub(super) fn interval_override() -> Result<Option<Duration>, String> {
     let text = std::env::var(EVERY_VARIABLE).ok().filter(|text| !text.is_empty());
     let every = text.map(|text| BackupConfig::parse_interval(&text)).transpose();
-    every.map_err(|error| StartError::Config(format!("{EVERY_VARIABLE}: {error}")))
+    every.map_err(|error| format!("{EVERY_VARIABLE}: {error}"))
 }
 
 /// Returns whether a directory next to `data_dir` would last as long, and be as private. Next to a

@@ -83,7 +83,7 @@ pub enum ServerError {
          operator; set both, or server.require_token"
     )]
     AgentTokenAlone,
-    /// The access settings are invalid, or would cut other machines off or expose a secret.
+    /// A local setting is invalid, or would cut other machines off or expose a secret.
     #[error("{0}")]
     Access(String),
     /// The embedding application's plugins are invalid.
@@ -145,7 +145,7 @@ impl Server {
         exposure::check_callers(&options)?;
         let autoscalers = options.plugins.autoscalers()?;
         options.plugins.metrics()?;
-        backup::interval_override()?;
+        backup::interval_override().map_err(ServerError::Access)?;
         if let Err(error) = navarch_host::raise_open_files() {
             tracing::warn!(%error, "failed to raise the limit of open files");
         }
