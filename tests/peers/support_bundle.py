@@ -26,7 +26,7 @@ def configure(group: Group, url: str, revision: str) -> None:
         return secret(place + revision)
 
     webhook = {f"{name}_url": f"{url}/{planted('path')}?key={planted('query')}" for name in ("cordon", "uncordon", "drain", "drain_status")}
-    webhook["headers"] = {"X-Key": planted("header"), "X-Other": "${HOOK}"}
+    webhook["headers"] = {"X-Site": planted("header"), "X-Other": "${HOOK}"}
     pool = {"provider": "cloud", "instance_type": "h100-8x", "max_nodes": 1}
     file = pathlib.Path(group.file("navarch", "r1", {
         "hooked": pool | {"notifier": {"type": "webhook", "webhook": webhook}, "labels": {"key": planted("label")}},
@@ -60,8 +60,9 @@ def plant(programs: Programs, group: Group) -> str:
     def quoted() -> str:
         return json.dumps([group.query("events", "--since", "0"), group.call("status", "-o", "json").stdout])
 
-    places = ("error", "user", "headerb", "hook", "pathb", "clouda")
+    places = ("error", "user", "headerb", "hook", "clouda")
     wait_for("secrets in messages", lambda: all(secret(place) in quoted() for place in places), quoted)
+    assert secret("pathb") not in quoted(), "events and problems hide the path of a webhook's URL"
     wait_for("the provider's problem", lambda: "403 Forbidden" in str(json.loads(group.call("status", "-o", "json").stdout)["problems"]), quoted)
     return token
 
