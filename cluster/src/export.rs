@@ -26,8 +26,12 @@ impl Exporter {
         &self,
         deadline: Instant,
     ) -> Result<impl Stream<Item = io::Result<Bytes>> + Send + use<>, ExportError> {
-        let permit =
-            Arc::clone(&self.permits).try_acquire_owned().map_err(|_| ExportError::Busy)?;
+        let clock = &self.context.clock;
+        // A scheduled backup may be in progress. Half of the time is left for the export itself.
+        let turn = Arc::clone(&self.permits).acquire_owned();
+        let Ok(Ok(permit)) = clock.timeout(deadline.since(clock.now()) / 2, turn).await else {
+            return Err(ExportError::Busy);
+        };
         let running = self.context.running().ok_or(ExportError::NotFormed)?;
         // The state, log ID and membership are captured together, while no log entry is being
         // applied.
@@ -35,7 +39,6 @@ impl Exporter {
             let job = applier.snapshot_job();
             Box::pin(async move { job })
         });
-        let clock = &self.context.clock;
         let request = clock.timeout_at(deadline, request).await.map_err(|_| ExportError::Late)?;
         let mut job = request.map_err(|_| ExportError::Stopping)?;
         let written = clock.timeout_at(deadline, job.write_temporary()).await;

@@ -61,7 +61,7 @@ pub(crate) fn receive_check(context: &Arc<Context>, request: &peer::HelloRequest
     let (Some(from), Some(report)) = (&request.from, &request.health) else { return };
     let is_member = context.running().is_some_and(|own| own.identity.cluster_id == from.cluster_id)
         && context.member(from.replica_id).is_some_and(|info| info.store_id == from.store_id);
-    if !is_member {
+    if !is_member || context.expects_no_peers() {
         return;
     }
     record_report(context, from.replica_id, report);

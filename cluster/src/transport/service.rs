@@ -90,9 +90,7 @@ impl PeerService for PeerPortService {
         &self,
         request: Request<peer::HelloRequest>,
     ) -> Result<Response<peer::HelloResponse>, Status> {
-        if !self.context.expects_no_peers() {
-            health::receive_check(&self.context, request.get_ref());
-        }
+        health::receive_check(&self.context, request.get_ref());
         answer_hello(&self.context, request.get_ref()).map(Response::new)
     }
 

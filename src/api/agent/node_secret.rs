@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use navarch_fleet::{FleetState, Node};
+use navarch_fleet::{FleetState, Node, Step};
 use navarch_proto::api::RegisterNodeRequest;
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt as _};
@@ -52,9 +52,15 @@ pub(super) fn check_replacement(
     Err(Status::with_error_details(Code::AlreadyExists, message, details))
 }
 
-/// Returns whether Navarch expects a new installation under the node's ID: it has terminated the
-/// old machine, has asked its owner to replace it, or has launched the caller's.
+/// Returns whether Navarch expects a new installation under the node's ID: it has asked the provider
+/// to repair the host or the owner to replace it, has terminated the old machine, or has launched
+/// the caller's.
 fn is_set_up_again(fleet: &FleetState, node: &Node, principal: &Principal) -> bool {
+    if node.operation().is_some_and(|operation| {
+        operation.step() == Some(Step::RepairHost) && operation.command.is_some()
+    }) {
+        return true;
+    }
     let Some(instance_id) = principal.instance_id() else {
         return node.is_gone() || node.hand_over().is_some();
     };

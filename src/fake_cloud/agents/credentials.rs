@@ -3,7 +3,7 @@ use std::{collections::HashMap, sync::Arc};
 use navarch_client::Client;
 use navarch_host::Mutex;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use secrecy::SecretString;
+use secrecy::{ExposeSecret as _, SecretString};
 
 /// Join tokens extracted from the machines' user data, by machine ID.
 #[derive(Clone, Default)]
@@ -25,12 +25,12 @@ impl Credentials {
         }
     }
 
-    /// Returns a client with the machine's join token, a client with a newly generated node secret,
+    /// Returns a client with the machine's join token, a client with its node secret,
     /// and the secret's hash for registration. Returns `None` if the machine has no join token.
     pub(super) fn of(&self, id: &str, base: &Client) -> Option<(Client, Client, Vec<u8>)> {
         let token = self.0.lock().get(id).cloned()?;
-        let random: [u8; 32] = rand::random();
-        let secret = blake3::hash(&random).to_hex().to_string();
+        // A real agent keeps its secret on the boot disk, so each boot must get the same one.
+        let secret = blake3::hash(token.expose_secret().as_bytes()).to_hex().to_string();
         let node = utf8_percent_encode(id, NON_ALPHANUMERIC);
         let node_token = SecretString::from(format!("nvn_{secret}_{node}"));
         let hash = blake3::hash(secret.as_bytes()).as_bytes().to_vec();
@@ -40,8 +40,6 @@ impl Credentials {
 
 #[cfg(test)]
 mod tests {
-    use secrecy::ExposeSecret as _;
-
     use super::*;
 
     /// If token extraction were broken, simulated agents would silently fall back to the shared
