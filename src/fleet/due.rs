@@ -50,15 +50,6 @@ impl FleetState {
         .min()
     }
 
-    /// Returns whether `DropExpired` would, at the time `at`, delete what keeps work off a node: an
-    /// announced interruption, or below feature level 3 a cordon or a fault.
-    #[doc(hidden)]
-    pub fn would_drop_hold(&self, at: LogTime) -> bool {
-        let is_due = |node: &Node| self.drop_time(node).is_some_and(|due| due <= at);
-        let mut due = self.nodes.inactive().filter(|node| is_due(node));
-        due.any(|node| node.must_stay_out() || node.interruption(&self.settings, at).is_some())
-    }
-
     /// Returns when `DropExpired` deletes the record of a lost standalone node, if it ever does.
     pub(crate) fn drop_time(&self, node: &Node) -> Option<LogTime> {
         let Liveness::Lost(loss) = &node.liveness else { return None };

@@ -5,7 +5,6 @@
 //! | `lib` | [`FleetStore`]: proposals and reads |
 //! | `consensus` | [`Consensus`]: the operations that the store needs from a `cluster` replica |
 //! | `author` | [`Author`]: a proposal's actor, fencing session and request ID |
-//! | `compat` | aliases for names from earlier releases |
 //! | `error` | [`ProposeError`] and [`ReadError`] |
 //! | `group_problems` | the problems of the replica group that raise alerts |
 //! | `level` | [`NextLevel`]: the preconditions for raising the group's feature level |

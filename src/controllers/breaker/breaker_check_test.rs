@@ -5,7 +5,7 @@ use navarch_proto::{
     fleet::{BreakerScope, DeclareLost, PoolSpec, RecordBreaker, proposal::Kind},
 };
 
-use crate::testing::{TestFleet, pool, spec, words};
+use crate::testing::{TestFleet, pool, spec};
 
 /// Returns a fleet whose pool `a` has ten running instances, room to grow and no replacement rate
 /// limit.
