@@ -18,6 +18,7 @@ const DEFAULT_SERVER: &str = "localhost:50051";
 pub(crate) const SERVER_VARIABLE: &str = "NAVARCH_SERVER";
 pub(crate) const CONTEXT_VARIABLE: &str = "NAVARCH_CONTEXT";
 const TOKEN_VARIABLE: &str = "NAVARCH_AUTH_TOKEN";
+const TOKEN_FILE_VARIABLE: &str = "NAVARCH_TOKEN_FILE";
 
 type Variables<'a> = &'a dyn Fn(&str) -> Option<String>;
 
@@ -29,8 +30,8 @@ pub(crate) struct Target {
     pub(crate) is_server_given: bool,
     /// The selected context, with what it inherits.
     pub(crate) context: ContextFile,
-    /// Whether `--context` selects the context, whose settings then rank above the environment.
-    is_context_given: bool,
+    /// Whether a named context selects the group, so that its credentials rank above the environment.
+    is_context_first: bool,
     /// Whether the context's credentials belong to the group.
     is_group_of_context: bool,
     /// Whether the environment's credentials belong to the group.
@@ -54,10 +55,11 @@ impl Target {
         // An address that no context has is taken for another name of the usual group.
         let mut known = file.contexts.values().filter_map(|context| context.server.as_deref());
         let is_known = flags.context.is_some() || known.any(is_called);
+        let is_named = usual_name.is_some() || file.current_context.is_some();
         Ok(Self {
             server: server.to_owned(),
             is_server_given: given.is_some(),
-            is_context_given: flags.context.is_some(),
+            is_context_first: flags.context.is_some() || (is_named && given.is_none()),
             is_group_of_context: flags.context.is_some()
                 || context.server.as_deref().is_none_or(is_called),
             is_group_of_environment: !is_known || usual_server.as_deref().is_none_or(is_called),
@@ -71,10 +73,20 @@ impl Target {
         let file = self.context.token_file.as_deref();
         let has_own = name.is_some() || file.is_some();
         if self.is_group_of_environment
-            && !(self.is_context_given && has_own)
+            && !(self.is_context_first && has_own)
             && let Some(token) = environment_token(variable)?
         {
             return Ok(Some(token));
+        }
+        let withheld = [TOKEN_VARIABLE, TOKEN_FILE_VARIABLE].into_iter().find(|name| {
+            !self.is_group_of_environment && variable(name).is_some_and(|value| !value.is_empty())
+        });
+        if let Some(name) = withheld.filter(|_| !has_own) {
+            message(&format!(
+                "note: {name} belongs to another group, so it is not sent to {}; give the context \
+                 a `token_file` or `token_env`, or pass --token-file",
+                self.server
+            ));
         }
         if has_own && !self.is_group_of_context {
             message(&format!(
@@ -97,7 +109,7 @@ impl Target {
     /// Returns the file with the CAs of the group's certificates.
     pub(crate) fn ca_file(&self, variable: Variables<'_>) -> Option<PathBuf> {
         let of_context = self.context.ca_file.clone();
-        if !self.is_group_of_environment || (self.is_context_given && of_context.is_some()) {
+        if !self.is_group_of_environment || (self.is_context_first && of_context.is_some()) {
             return of_context;
         }
         variable("NAVARCH_CA_FILE").map(PathBuf::from).or(of_context)
@@ -136,7 +148,7 @@ fn given_server(
 }
 
 fn environment_token(variable: Variables<'_>) -> Result<Option<String>, Failure> {
-    match variable("NAVARCH_TOKEN_FILE") {
+    match variable(TOKEN_FILE_VARIABLE) {
         Some(path) => read_token(Path::new(&path)).map(Some),
         None => Ok(variable(TOKEN_VARIABLE).filter(|token| !token.is_empty())),
     }

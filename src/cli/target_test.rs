@@ -49,6 +49,8 @@ fn select(top: &str, environment: &str, flags: &str) -> String {
     "--context=open",
     "localhost:1 - -"
 )]
+#[case::switched_context("current_context: test", "NAVARCH_AUTH_TOKEN=x", "", "https://t:1 test -")]
+#[case::context_variable("", "NAVARCH_CONTEXT=test NAVARCH_AUTH_TOKEN=x", "", "https://t:1 test -")]
 #[case::variable_names_another_group("current_context: test", "NAVARCH_SERVER=o:1", "", "o:1 - -")]
 #[case::flag_names_another_group("current_context: test", "", "--server=o:1", "o:1 - -")]
 #[case::one_of_its_replicas("current_context: prod", "", "--server=p2:1", "p2:1 prod prod.pem")]

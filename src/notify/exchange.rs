@@ -1,9 +1,9 @@
 use std::time::Duration;
 
 use navarch_host::Clock;
-use navarch_outbound::{Body, causes, read_body};
+use navarch_outbound::{Body, SentSecrets, causes, read_body};
 use navarch_util::one_line;
-use reqwest::{RequestBuilder, Response, StatusCode, Url, header::LOCATION};
+use reqwest::{RequestBuilder, StatusCode, header::LOCATION};
 use serde::Deserialize;
 
 use super::NotifyError;
@@ -12,8 +12,6 @@ use super::NotifyError;
 const ANSWER_LIMIT: usize = 64 * 1024;
 /// The maximum number of response bytes to quote in an error message.
 const QUOTE_LIMIT: usize = 300;
-/// The length from which a part of a URL is treated as a secret.
-const SECRET_LENGTH: usize = 8;
 
 /// A successful response, with its body up to the size limit.
 pub(super) struct Answer {
@@ -21,7 +19,7 @@ pub(super) struct Answer {
     body: Vec<u8>,
     /// Whether the body exceeded the size limit.
     cut: bool,
-    url: Url,
+    secrets: SentSecrets,
 }
 
 impl Answer {
@@ -34,7 +32,7 @@ impl Answer {
             )));
         }
         serde_json::from_slice(&self.body).map_err(|error| {
-            let body = quote(&without_secrets(&self.body, &self.url));
+            let body = quote(&self.secrets.hide(&self.body));
             NotifyError::Failed(format!(
                 "{} with a body that is not in the expected format ({error}): {body}",
                 self.status
@@ -57,11 +55,13 @@ pub(super) async fn exchange(
 }
 
 async fn send(request: RequestBuilder) -> Result<Answer, NotifyError> {
-    let response = request.send().await.map_err(failed)?;
+    let (response, secrets) = SentSecrets::send(request).await.map_err(failed)?;
+    let secrets = secrets.with_url(response.url());
     let status = response.status();
     let location = response.headers().get(LOCATION);
-    let location = location.map(|value| quote(&without_secrets(value.as_bytes(), response.url())));
-    let answer = read(response).await?;
+    let location = location.map(|value| quote(&secrets.hide(value.as_bytes())));
+    let Body { bytes: body, cut } = read_body(response, ANSWER_LIMIT).await.map_err(failed)?;
+    let answer = Answer { status, body, cut, secrets };
     if status.is_success() {
         return Ok(answer);
     }
@@ -71,27 +71,12 @@ async fn send(request: RequestBuilder) -> Result<Answer, NotifyError> {
             "{status} (redirect to {to}, which is not followed: configure the final URL)"
         )));
     }
-    let detail = format!("{status}: {}", error_text(&without_secrets(&answer.body, &answer.url)));
+    let detail = format!("{status}: {}", error_text(&answer.secrets.hide(&answer.body)));
     let try_again = matches!(status, StatusCode::REQUEST_TIMEOUT | StatusCode::TOO_MANY_REQUESTS);
     if status.is_client_error() && !try_again {
         return Err(NotifyError::Refused(detail));
     }
     Err(NotifyError::Failed(detail))
-}
-
-async fn read(response: Response) -> Result<Answer, NotifyError> {
-    let (status, url) = (response.status(), response.url().clone());
-    let Body { bytes: body, cut } = read_body(response, ANSWER_LIMIT).await.map_err(failed)?;
-    Ok(Answer { status, body, cut, url })
-}
-
-/// Hides the long path segments and query values of `url`, which redirects and error pages repeat.
-fn without_secrets(text: &[u8], url: &Url) -> Vec<u8> {
-    let pairs = url.query().unwrap_or_default().split('&');
-    let values = pairs.filter(|pair| !pair.starts_with("node_id=")).flat_map(|it| it.split('='));
-    let secrets = url.path().split('/').chain(values).filter(|part| part.len() >= SECRET_LENGTH);
-    let text = String::from_utf8_lossy(text).into_owned();
-    secrets.fold(text, |text, secret| text.replace(secret, "[hidden]")).into_bytes()
 }
 
 /// Converts a request error and omits the URL, which may contain secrets. The caller adds the URL's
@@ -141,8 +126,9 @@ mod tests {
         target.seed(r#"{"message": "job 7 must not move", "code": 3}"#).check(|body| {
             let detail = error_text(body);
             assert!(!detail.is_empty() && !detail.chars().any(char::is_control), "{detail:?}");
-            let url = Url::parse("http://127.0.0.1/drain-status").unwrap();
-            let answer = Answer { status: StatusCode::OK, body: body.to_vec(), cut: false, url };
+            let secrets = SentSecrets::default();
+            let answer =
+                Answer { status: StatusCode::OK, body: body.to_vec(), cut: false, secrets };
             match answer.json::<Drained>() {
                 Ok(Drained { drained }) => assert!(drained || !body.is_empty()),
                 Err(error) => assert!(!error.to_string().chars().any(char::is_control)),

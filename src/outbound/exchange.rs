@@ -7,7 +7,7 @@ use reqwest::{
     header::{DATE, HeaderMap, LOCATION, RETRY_AFTER},
 };
 
-use crate::{Body, causes, read_body};
+use crate::{Body, SentSecrets, causes, read_body};
 
 /// Maximum bytes of a response that a message quotes.
 const QUOTE_LIMIT: usize = 300;
@@ -29,7 +29,7 @@ pub struct Reply {
     pub location: Option<String>,
     /// The `date` header, in Unix milliseconds.
     pub date_ms: Option<u64>,
-    /// The complete body.
+    /// The complete body. That of a failure lacks the secrets of the request.
     pub body: Vec<u8>,
 }
 
@@ -69,7 +69,7 @@ async fn send(
     clock: &Clock,
     limit: usize,
 ) -> Result<Reply, TransportError> {
-    let response = request.send().await.map_err(|error| {
+    let (response, secrets) = SentSecrets::send(request).await.map_err(|error| {
         if error.is_connect() || error.is_builder() {
             TransportError::NotSent(causes(&error))
         } else {
@@ -83,7 +83,9 @@ async fn send(
         .get(LOCATION)
         .map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());
     let date_ms = response.headers().get(DATE).and_then(|date| http_date_ms(date.to_str().ok()?));
-    Ok(Reply { status, retry_after, location, date_ms, body: read(response, limit).await? })
+    let body = read(response, limit).await?;
+    let body = if status.is_success() { body } else { secrets.hide(&body) };
+    Ok(Reply { status, retry_after, location, date_ms, body })
 }
 
 async fn read(response: Response, limit: usize) -> Result<Vec<u8>, TransportError> {

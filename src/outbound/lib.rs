@@ -4,15 +4,18 @@
 //! |---|---|
 //! | [`client`], [`client_through`], [`client_on_socket`], [`Trust`] | a client without redirects or retries |
 //! | [`exchange`], [`exchange_up_to`] | one bounded call; [`Reply`], [`TransportError`] |
+//! | [`SentSecrets`] | removes a request's secrets from an error page |
 //! | [`kubernetes`] | a Kubernetes cluster's address and credentials |
 
 mod exchange;
 pub mod kubernetes;
 mod pinned;
+mod sent_secrets;
 
 pub use self::exchange::{
     ANSWER_LIMIT, Reply, TransportError, exchange, exchange_up_to, quote, quote_up_to,
 };
+pub use self::sent_secrets::SentSecrets;
 
 use std::error::Error;
 

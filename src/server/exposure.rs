@@ -76,6 +76,15 @@ pub(super) fn record_callers(options: &Options) {
     }
 }
 
+/// Lets a restored group start like a new one. It is down until then, so its start cuts nothing off.
+///
+/// # Errors
+///
+/// Fails if the data directory cannot be written.
+pub fn mark_restored(data_dir: &Path) -> io::Result<()> {
+    fs::write(data_dir.join(LOCAL_MARK), "")
+}
+
 /// Fails if the fleet's configuration needs a secret to be sent unencrypted, and this replica would
 /// refuse to. As the leader, it could then not reach a scheduler or a provider.
 pub(super) fn check_destinations(options: &Options, fleet: &FleetSpec) -> Result<(), ServerError> {

@@ -49,6 +49,7 @@ use uuid::Uuid;
 
 use self::{certificates::Certificates, pool_manager::LocalCalls, supervision::Supervision};
 pub use self::{
+    exposure::mark_restored,
     host::Host,
     options::Options,
     plugins::{PluginError, Plugins},

@@ -25,7 +25,7 @@ pub fn names_secret(name: &str) -> bool {
 
 /// Returns whether a header has a secret that is written out, instead of read from a variable.
 pub fn is_literal_secret(name: &str, value: &str) -> bool {
-    names_secret(name) && !value.is_empty() && !value.contains("${")
+    names_secret(name) && !value.is_empty() && value != HIDDEN && !value.contains("${")
 }
 
 /// Reduces a URL to its scheme, host and port. Its other parts can be secret: a chat service's

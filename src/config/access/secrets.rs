@@ -100,9 +100,15 @@ impl SecretRules {
         Self { allows_plaintext, ..self }
     }
 
-    /// Returns a message for each secret that `fleet` sends to another machine unencrypted.
+    /// Returns a message for each secret that `fleet` sends to another machine unencrypted. The
+    /// URL of the alerts may come from this process's environment.
     pub fn sent_in_plaintext(fleet: &FleetSpec) -> BTreeSet<String> {
-        Self::default().violations(fleet).collect()
+        let rules = Self::default();
+        let alerts = fleet.settings.as_ref().and_then(|settings| settings.notifications.as_ref());
+        let secret_url = alerts.filter(|spec| !spec.url_env.is_empty()).and_then(|spec| {
+            rules.check_notifications(spec, Some(&std::env::var(&spec.url_env).ok()?)).err()
+        });
+        rules.violations(fleet).chain(secret_url).collect()
     }
 
     /// Checks that the value of `variable` may be sent to `url`. An empty name or URL is always
@@ -132,6 +138,9 @@ impl SecretRules {
         let uri = url.parse::<Uri>().unwrap_or_default();
         if uri.authority().is_some_and(|authority| authority.as_str().contains('@')) {
             self.check_encrypted("a URL's password", url)?;
+        }
+        if uri.query().is_some() {
+            self.check_encrypted("a URL's query, which can be a key,", url)?;
         }
         Ok(())
     }
@@ -206,6 +215,9 @@ impl SecretRules {
             })?;
             self.check_encrypted(variable, url)?;
         }
+        if secret_url.is_some() {
+            self.check_encrypted(&spec.url_env, url)?;
+        }
         self.check_literals(&spec.headers, url)
     }
 
@@ -260,9 +272,10 @@ mod tests {
             "server: {scheduler: {type: webhook, webhook: {drain_url: 'URL', headers: {a: '${T}'}}}}".to_owned(),
             "server: {scheduler: {type: webhook, webhook: {cordon_url: 'URL', headers: {X-Api-Key: k}}}}".to_owned(),
             "server: {notifications: {url: 'URL', headers: {a: '${T}'}}}".to_owned(),
+            "server: {notifications: {url: 'URL/?key=s3cret'}}".to_owned(),
             "providers: {c: {type: http, url: 'URL', token_env: T}}".to_owned(),
             "providers: {c: {type: static, hosts: [{address: a, instance_type: t, bmc_url: 'URL', bmc_user: u, bmc_password_env: T}]}}".to_owned(),
-            format!("{pool}, metrics: {{prometheus: {{url: 'URL', token_env: T, queue_depth: q}}}}}}}}"),
+            format!("{pool}, metrics: {{prometheus: {{url: 'URL', token_env: T, queries: {{queue_depth: q}}}}}}}}}}"),
         ] {
             let fleet = |url| {
                 let read = parse_whole(&text.replace("URL", url), "f.yaml");
@@ -277,6 +290,9 @@ mod tests {
             let relaxed = SecretRules::default().allowing_plaintext(true);
             assert_eq!(relaxed.violations(&exposed).count(), 0, "{text}");
         }
+        let alerts = NotificationsSpec { url_env: "HOOK".to_owned(), ..Default::default() };
+        let check = |url| SecretRules::default().check_notifications(&alerts, Some(url));
+        assert!(check("http://a.example/s3cret").is_err() && check("https://a.example/x").is_ok());
     }
 
     #[test]

@@ -4,6 +4,7 @@ use navarch_fleet::ReplaceMethod;
 use navarch_proto::fleet::{ExternalPool, FleetSpec, ReplaceWebhook};
 
 use crate::{
+    access::redaction::is_literal_secret,
     key::{
         block::keys,
         types::{choice, headers, require, required_text, text},
@@ -60,7 +61,7 @@ pub(crate) fn check(file: &Section<'_>, fleet: &FleetSpec) {
 
 fn check_webhook(block: &Section<'_>, webhook: &mut ReplaceWebhook) {
     for (name, value) in &webhook.headers {
-        if name.eq_ignore_ascii_case("authorization") && !value.contains("${") {
+        if name.eq_ignore_ascii_case("authorization") && is_literal_secret(name, value) {
             let message = "a literal `authorization` header would be stored in the replicated log; \
                            write `${VARIABLE}` to read it from the environment";
             block.problem("headers", message);

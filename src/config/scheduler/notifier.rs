@@ -3,6 +3,7 @@
 use navarch_proto::fleet::{KubernetesSpec, NotifierSpec, SlurmSpec};
 
 use crate::{
+    access::redaction::is_literal_secret,
     key::{
         block::keys,
         types::{choice, duration, flag, headers, required_text, text, texts},
@@ -116,9 +117,11 @@ fn check_webhook(webhook: &Section<'_>, spec: &mut NotifierSpec) {
         webhook.problem("drain_status_url", message);
     }
     for (name, value) in &spec.headers {
-        if name.eq_ignore_ascii_case("authorization") && !value.contains("${") {
-            let message = "the `authorization` header has a literal value, which would be stored in the \
-                 replicated log; write `${VARIABLE}` to read it from the environment";
+        if is_literal_secret(name, value) {
+            let message = format!(
+                "the `{name}` header has a literal value, which would be stored in the replicated \
+                 log; write `${{VARIABLE}}` to read it from the environment"
+            );
             webhook.warning("headers", message);
         }
     }

@@ -1,9 +1,13 @@
 //! The problems that only the leader can detect, because they are not in the replicated state.
 
-use std::{collections::BTreeSet, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use navarch_analysis::{Problem, ProblemKind, last_known_problem};
-use navarch_fleet::{FleetState, LogTime, Node, NodeState, Step, shell_command};
+use navarch_fleet::{FleetState, LogTime, Node, NodeId, NodeState, Step, shell_command};
 use navarch_health::HealthEvaluator;
 use navarch_proto::api::ControllerReport;
 use navarch_provider::CallCounts;
@@ -58,14 +62,7 @@ impl ProblemSource for Agents {
             }
             None => {}
         }
-        let duplicates = self.0.duplicates(now_ms);
-        all.extend(duplicates.iter().filter_map(|id| fleet.node(id)).map(|node| duplicate(node)));
-        let refused = self.0.refused_agents().recent(now_ms);
-        let refused = refused.iter().filter(|id| duplicates.binary_search(id).is_err());
-        all.extend(refused.filter_map(|id| fleet.node(id)).map(|node| lacks_secret(node)));
-        if led_ms < RETRIED_WITHIN_MS {
-            all.extend(last_known(fleet, ProblemKind::DuplicateNode));
-        }
+        all.extend(self.contested(fleet, now_ms));
         let gone = fleet.inactive_nodes().filter(|node| node.is_gone() || node.is_lost()).count();
         if self.0.count_recently_seen(now_ms, interval_ms) + gone != fleet.node_count() {
             all.extend(fleet.nodes().filter_map(|node| self.silent(fleet, node, now)));
@@ -75,6 +72,30 @@ impl ProblemSource for Agents {
 }
 
 impl Agents {
+    /// Returns a problem for each node as which another agent has tried to register.
+    fn contested(&self, fleet: &FleetState, now_ms: u64) -> Vec<Problem> {
+        let mut problems = BTreeMap::new();
+        let opened_ms = self.0.session_opened_ms();
+        if now_ms.saturating_sub(opened_ms) < RETRIED_WITHIN_MS {
+            let has_returned = |id: &NodeId| {
+                fleet.node(id.as_str()).is_some_and(|node| node.registered_at.as_ms() > opened_ms)
+            };
+            let known = last_known(fleet, ProblemKind::DuplicateNode);
+            let open = known.filter(|problem| !problem.nodes.iter().any(has_returned));
+            problems.extend(open.map(|problem| (problem.key.clone(), problem)));
+        }
+        let refused = self.0.refused_agents().recent(now_ms);
+        let refused = refused.iter().filter_map(|id| fleet.node(id));
+        let refused = refused.filter(|node| node.secret.is_some());
+        let refused =
+            refused.map(|node| lacks_secret(node, self.0.may_be_live(fleet, node, now_ms)));
+        let duplicates = self.0.duplicates(now_ms);
+        let duplicates =
+            duplicates.iter().filter_map(|id| fleet.node(id)).map(|node| duplicate(node));
+        problems.extend(refused.chain(duplicates).map(|problem| (problem.key.clone(), problem)));
+        problems.into_values().collect()
+    }
+
     fn silent(&self, fleet: &FleetState, node: &Node, now: LogTime) -> Option<Problem> {
         let is_explained = || match node.operation() {
             // An open breaker can keep a machine that has died from being declared lost.
@@ -116,15 +137,19 @@ fn duplicate(node: &Node) -> Problem {
     problem.with_next(shell_command("get", node.id.as_str())).alert_after(FAILING_FOR)
 }
 
-fn lacks_secret(node: &Node) -> Problem {
+fn lacks_secret(node: &Node, is_live: bool) -> Problem {
+    let (advice, verb) = if is_live {
+        ("the node may still be running, so look for a second machine with its --node-id", "get")
+    } else {
+        ("if the machine has lost its state directory, reset the secret", "node reset-secret")
+    };
     let text = format!(
         "an agent without the secret of node {} tried to register as that node and was rejected; \
-         if the machine has lost its state directory, reset the secret",
+         {advice}",
         node.id
     );
     let problem = Problem::of_node(ProblemKind::DuplicateNode, node, text);
-    let next = shell_command("node reset-secret", node.id.as_str());
-    problem.with_next(next).alert_after(FAILING_FOR)
+    problem.with_next(shell_command(verb, node.id.as_str())).alert_after(FAILING_FOR)
 }
 
 impl ProblemSource for Arc<CallCounts> {

@@ -5,7 +5,7 @@ use navarch_cluster::{
     ReplicaConfig, RestoreError, SnapshotInfo, probe_peers, record_former_replicas, restore,
 };
 use navarch_fleet::FleetState;
-use navarch_server::{Options, cluster_config};
+use navarch_server::{Options, cluster_config, mark_restored};
 use navarch_store::RestoredFleet;
 use serde_json::json;
 
@@ -72,7 +72,12 @@ impl RestoreArguments {
         let group_id = blocking(move || {
             let adopting =
                 RestoredFleet::begin(fleet, &saved, wall_ms).map_err(|error| unusable(&error))?;
-            create_group(&config, adopting, former).map_err(|error| restore_failure(&error))
+            let group_id =
+                create_group(&config, adopting, former).map_err(|error| restore_failure(&error))?;
+            mark_restored(&config.data_dir).map_err(|error| {
+                Failure::refused(format!("cannot write to {}: {error}", config.data_dir.display()))
+            })?;
+            Ok(group_id)
         });
         let group_id = group_id.await?;
         let text = format!("created group {group_id} with replica {name} in {directory}");

@@ -146,7 +146,9 @@ async fn invalid_client_options_fail_at_construction() {
     let none = Client::new(&[], options()).unwrap_err();
     assert!(matches!(none, ClientError::NoEndpoints), "{none}");
     let line_break = ClientOptions { token: Some(SecretString::from("a\nb")), ..options() };
-    let token = Client::new(&["a:1".to_owned()], line_break).unwrap_err();
+    let exposed = Client::new(&["a:1".to_owned()], line_break.clone()).unwrap_err();
+    assert!(matches!(exposed, ClientError::Plaintext { .. }), "{exposed}");
+    let token = Client::new(&["http://a:1".to_owned()], line_break).unwrap_err();
     assert!(matches!(token, ClientError::BadToken), "{token}");
     let missing = ClientOptions { ca_file: Some("/nowhere/ca.pem".into()), ..options() };
     let authority = Client::new(&["a:1".to_owned()], missing).unwrap_err();

@@ -78,7 +78,9 @@ impl Server {
                 operator::OperatorServiceServer::new(toy).max_decoding_message_size(limit),
             );
         let bridge = Bridge::new(BridgeParts {
-            methods: MethodTable::new(&[navarch_proto::DESCRIPTORS], &SERVICES).unwrap(),
+            methods: MethodTable::new(&[navarch_proto::DESCRIPTORS], &SERVICES)
+                .unwrap()
+                .skipping_unknown_fields(|path| path.ends_with("/RegisterNode")),
             routes,
             plain: Router::new().route("/healthz", get(|| async { "ok\n" })),
             gate: setup.gate,

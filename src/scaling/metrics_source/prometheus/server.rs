@@ -2,7 +2,7 @@ use std::time::Duration;
 
 use base64::{Engine as _, prelude::BASE64_STANDARD};
 use navarch_host::{Clock, Environment};
-use navarch_outbound::{Body, Trust, causes, read_body};
+use navarch_outbound::{Body, SentSecrets, Trust, causes, read_body};
 use navarch_proto::fleet::PrometheusSpec;
 use reqwest::{
     Client, Response, Url,
@@ -80,9 +80,12 @@ impl Server {
             Some(value) => request.header(AUTHORIZATION, value.clone()),
             None => request,
         };
-        let response = request.send().await.map_err(|error| causes(&error.without_url()))?;
-        let status = response.status().as_u16();
-        response::read(status, &body(response).await?)
+        let sent = SentSecrets::send(request).await;
+        let (response, secrets) = sent.map_err(|error| causes(&error.without_url()))?;
+        let status = response.status();
+        let body = body(response).await?;
+        let body = if status.is_success() { body } else { secrets.hide(&body) };
+        response::read(status.as_u16(), &body)
     }
 }
 
