@@ -317,7 +317,7 @@ fn sources_with(patterns: &[&str], exempt: &[&str]) -> Vec<String> {
 
 #[test]
 fn only_the_replay_of_logs_depends_on_old_feature_levels() {
-    let checks = ["Feature::", ".supports(", ".has_operations()", "LIFECYCLE_LEVEL"];
+    let checks = ["Feature::", ".supports(", ".has_operations()"];
     let found = sources_with(&checks, &["src/fleet/", "cluster/"]);
     assert!(found.is_empty(), "a running group has all features up to level 4: {found:?}");
 }

@@ -24,7 +24,6 @@ pub use plan::{
     permission::{Permission, dead_work_permission, deadline_advice, permissions},
     remedy::Remedy,
     step_results::awaits_only_scheduler,
-    transition::lacks_drain,
 };
 pub use problem::{
     acknowledged::{named_problems, plan_acknowledgment},

@@ -139,11 +139,11 @@ pub use operation::{
     gate::{Denial, Gate, GateRule, Permit},
     hand_over::ReplaceMethod,
     hold::{DrainRequest, HoldOwner, OperatorHold},
-    lifecycle::{LIFECYCLE_LEVEL, Lifecycle},
+    lifecycle::Lifecycle,
     model::{Cause, FinishedStep, Operation, OperationId, OperationState, Step, StepResult},
     need::{Need, preflight_reason},
     projection::DRAIN_LIMIT_MS,
-    repair_action::{Repair, RepairAction, RepairStep},
+    repair_action::RepairAction,
     repairs::{AT_DEADLINE, REPAIR_LABEL},
     restarts::BY_PROVIDER,
     transition::Transition,
@@ -167,8 +167,6 @@ pub use pool::{
     model::{Pool, PoolCounts},
 };
 pub use provider::model::{Backoff, BackoffKey, Offering};
-#[doc(hidden)]
-pub use replay::feature::Feature;
 pub use rollout::{
     expected_driver::version_matches,
     id::RolloutId,

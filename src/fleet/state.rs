@@ -191,8 +191,7 @@ impl fmt::Debug for FleetState {
 
 impl FleetState {
     /// Returns whether the group's feature level has `feature`.
-    #[doc(hidden)]
-    pub fn supports(&self, feature: Feature) -> bool {
+    pub(crate) fn supports(&self, feature: Feature) -> bool {
         feature.is_in(self.level)
     }
 }

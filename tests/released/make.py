@@ -4,7 +4,7 @@
     tests/released/make.py target/dist/navarch NAME
 
 Run it in a checkout of the release, with the binary built there. It creates `tests/released/NAME`, which `check.py` and
-`src/fleet/tests/fleet/compat.rs` read. Requires buf, which `tests/peers/install.sh` installs.
+`src/fleet/tests/fleet/replay.rs` read. Requires buf, which `tests/peers/install.sh` installs.
 
 The script drives a group until it has every kind of record, and stops it. It then starts each replica alone and records
 its responses. Without a leader, a replica's state cannot change.

@@ -199,7 +199,7 @@ fn is_committed(fleet: &FleetState, node: &Node, operation: &Operation) -> bool 
 
 /// Returns whether a lost node's operation was planned without the drain that it needs now,
 /// because the feature level or the configuration has changed. It would wait without a deadline.
-pub fn lacks_drain(fleet: &FleetState, node: &Node, operation: &Operation) -> bool {
+fn lacks_drain(fleet: &FleetState, node: &Node, operation: &Operation) -> bool {
     operation.cause == Cause::Unreachable
         && operation.hand_over.is_none()
         && operation.started_at.is_none()

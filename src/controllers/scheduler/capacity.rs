@@ -123,7 +123,8 @@ impl SchedulerView {
             });
             // A broken node that will be neither repaired nor replaced counts as unavailable for
             // jobs, so that pending jobs get another machine.
-            let is_stuck = !spec.auto_replace && fleet.repair(node).is_none();
+            let is_repaired = node.operation().is_some_and(|operation| operation.is_repair());
+            let is_stuck = !spec.auto_replace && !is_repaired;
             let is_broken = node.health.latched
                 && !node.is_only_held()
                 && node.conditions().iter().all(|one| one.source != ConditionSource::Scheduler);

@@ -1,9 +1,6 @@
 use std::sync::Arc;
 
-use navarch_proto::{
-    api::{DecidingEvent, HealthEventType, HealthStatus},
-    timestamp::to_unix_ms,
-};
+use navarch_proto::api::{DecidingEvent, HealthEventType, HealthStatus};
 use navarch_util::truncated;
 
 use crate::{
@@ -93,23 +90,6 @@ impl Health {
     pub fn is_found_by(&self, rule: &str) -> bool {
         let rule = truncated(rule, MAX_REASON_BYTES);
         self.standing_rules().any(|active| **active == *rule)
-    }
-
-    /// Returns whether an operator requested a repair.
-    pub fn is_repair_requested(&self) -> bool {
-        self.events().any(|event| !event.requested_by.is_empty())
-    }
-
-    /// Returns the health events that triggered the node's verdicts, the first rule's event first.
-    pub(crate) fn events(&self) -> impl Iterator<Item = &DecidingEvent> {
-        let others = self.also.iter().filter_map(|finding| finding.event.as_deref());
-        self.event.as_deref().into_iter().chain(others)
-    }
-
-    /// Returns the time at which the provider will reclaim the machine, if it announced one.
-    pub fn leaves_at(&self) -> Option<LogTime> {
-        let announced = self.events().filter_map(|event| event.leaves_at);
-        announced.map(|at| LogTime::from_ms(to_unix_ms(&at))).min()
     }
 
     /// Lists the rules and checks after the first that found the node unhealthy, with commas.

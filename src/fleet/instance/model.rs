@@ -177,11 +177,6 @@ impl Instance {
         }
     }
 
-    /// Returns whether the instance counts toward the pool's occupancy, which `max_nodes` limits.
-    pub fn occupies(&self) -> bool {
-        self.may_have_machine()
-    }
-
     /// Returns whether the instance is provisioning, pending registration or running.
     pub fn is_live(&self) -> bool {
         match self.state {

@@ -12,12 +12,8 @@ use super::{
 use crate::{
     health::condition::{Condition, ConditionClass},
     node::model::Node,
-    replay::feature::Feature,
     time::LogTime,
 };
-
-/// The first feature level that tracks node problems as conditions and repairs as operations.
-pub const LIFECYCLE_LEVEL: u32 = Feature::Operations.level();
 
 /// A node's reported problems, its cordons, and the operation (such as a repair) running on it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -2,10 +2,7 @@ use std::{fmt, str::FromStr, sync::Arc};
 
 use navarch_proto::fleet::HandOver;
 
-use super::{
-    hold::DrainRequest,
-    repair_action::{Repair, RepairAction, RepairStep},
-};
+use super::{hold::DrainRequest, repair_action::RepairAction};
 use crate::{
     ids::{CommandId, NodeId, PoolName},
     rollout::id::RolloutId,
@@ -290,21 +287,16 @@ impl Operation {
         }
     }
 
-    /// Converts the operation to the `Repair` type that feature levels below 2 use.
-    pub(crate) fn as_repair(&self) -> Option<Repair> {
-        let replace = self.goal.replaces().then_some(RepairAction::Replace);
-        let action = self.goal.repair().or(replace).filter(|_| self.goal != Step::Restart)?;
-        let step = match (self.step()?, self.started_at) {
-            _ if replace.is_some() => RepairStep::Due,
-            (Step::Drain, None) => RepairStep::Due,
-            (Step::Drain, Some(_)) => RepairStep::Draining,
-            (Step::Verify, _) => RepairStep::Done,
-            (_, None) => RepairStep::Ready,
-            (_, Some(_)) => RepairStep::Running,
-        };
-        let is_repair = matches!(self.cause, Cause::Fault | Cause::Operator)
-            || (replace.is_none() && self.cause != Cause::Planned);
-        is_repair.then_some(Repair { action, step })
+    /// Returns whether the operation is under way to repair or replace a broken machine.
+    pub fn is_repair(&self) -> bool {
+        if self.step().is_none() || self.goal == Step::Restart {
+            return false;
+        }
+        match self.cause {
+            Cause::Fault | Cause::Operator => self.goal.repair().is_some() || self.goal.replaces(),
+            Cause::Planned => false,
+            _ => self.goal.repair().is_some() && !self.goal.replaces(),
+        }
     }
 
     /// Advances to the next planned step. A step that only waits starts immediately.

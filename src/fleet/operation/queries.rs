@@ -16,7 +16,7 @@ const RESET_ATTEMPTS: u32 = 3;
 
 impl FleetState {
     /// Returns whether the replica group is at feature level 2 or higher, which adds operations.
-    pub fn has_operations(&self) -> bool {
+    pub(crate) fn has_operations(&self) -> bool {
         self.supports(Feature::Operations)
     }
 

@@ -18,33 +18,6 @@ pub enum RepairAction {
     Replace,
 }
 
-/// The progress of a repair.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum RepairStep {
-    /// The node must be drained first.
-    Due,
-    /// The node is draining.
-    Draining,
-    /// The node is drained, so the repair command can be sent.
-    Ready,
-    /// The repair command was issued.
-    Running,
-    /// The repair command succeeded.
-    Done,
-    /// A repair that an operator requested failed. The operator decides the next step.
-    Failed,
-}
-
-/// The current repair of an unhealthy node.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Repair {
-    /// The kind of repair.
-    pub action: RepairAction,
-    /// The repair's progress. Always [`RepairStep::Due`] for a replacement, which instance records
-    /// track.
-    pub step: RepairStep,
-}
-
 impl RepairAction {
     /// All repair actions, from least to most disruptive.
     pub const ALL: [Self; 4] = [Self::ResetGpu, Self::Reboot, Self::RepairHost, Self::Replace];

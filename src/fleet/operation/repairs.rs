@@ -4,15 +4,12 @@ use std::sync::Arc;
 
 use navarch_proto::api::{DecidingEvent, GpuIncidentKind, GpuInfo, NodeCommandType};
 
-use super::{
-    model::Operation,
-    repair_action::{Repair, RepairAction},
-};
+use super::repair_action::RepairAction;
 use crate::{
     health::model::Health,
     limits::REPAIR_HOLDS_MS,
     node::{command::NodeCommand, model::Node},
-    replay::{self, feature::Feature},
+    replay::feature::Feature,
     state::FleetState,
     time::LogTime,
 };
@@ -32,15 +29,6 @@ impl NodeCommand {
 }
 
 impl FleetState {
-    /// Returns the next repair for an unhealthy node. From feature level 2 on, it is derived from
-    /// [`Node::operation`].
-    pub fn repair(&self, node: &Node) -> Option<Repair> {
-        if !self.has_operations() {
-            return replay::repairs::progress(self, node);
-        }
-        node.operation().and_then(Operation::as_repair)
-    }
-
     /// Returns the key under which a node's reports about a GPU are recorded. From feature level 1
     /// on, the key is the node ID while another live node reports the same GPU, so that a false
     /// report cannot harm the other node's GPU.

@@ -117,11 +117,6 @@ impl FleetState {
         self.offering_backoffs().map(|(offering, backoff)| (&offering.key, backoff))
     }
 
-    /// Returns the provider error behind the backoff of on-demand launches that name no zone.
-    pub fn last_refusal(&self, key: &BackoffKey) -> Option<&str> {
-        self.refusal_of(&key.clone().into())
-    }
-
     /// Returns whether on-demand launches without a zone are paused for lack of capacity or quota.
     pub fn is_sold_out(&self, key: &BackoffKey, now: LogTime) -> bool {
         self.lacks_capacity(&key.clone().into(), now)

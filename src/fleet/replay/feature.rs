@@ -1,17 +1,10 @@
-//! The rules that each feature level adds.
+//! The rules of apply that differ between feature levels.
 
 /// A set of rules that the state machine applies from some feature level on.
-#[doc(hidden)]
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Feature {
+pub(crate) enum Feature {
     /// The audit log, the caller's identity in log entries, and the pool of each event.
     AuditLog,
-    /// A node's secret and boot ID.
-    NodeSecrets,
-    /// Alerts that the leader sends.
-    Alerts,
-    /// The list of changes in a configuration's events.
-    ConfigChanges,
     /// Machines are billed from their creation until their end, and keep their final cost.
     Costs,
     /// Launches are withdrawn, refused or ended, and repeated failures pause a pool's launches.
@@ -26,8 +19,6 @@ pub enum Feature {
     Repairs,
     /// The history of each GPU, and the number of GPUs that a machine should have.
     GpuRecords,
-    /// A node's cordons and remaining work in its workload system.
-    SchedulerStatus,
     /// A cordon turns a drain back into a cordon.
     CordonEndsDrain,
     /// The record of a standalone node expires after it is lost.
@@ -40,8 +31,6 @@ pub enum Feature {
     Operations,
     /// Earlier revisions of the configuration, and changes that require an unchanged one.
     ConfigHistory,
-    /// The results and settings of the checks of a whole machine.
-    MachineChecks,
     /// Operators adopt running machines, which are then not treated as new.
     Adoption,
     /// A provider's observe mode also covers its running instances.
@@ -52,18 +41,12 @@ pub enum Feature {
     Markets,
     /// An instance remembers the settings that it was launched with.
     Drift,
-    /// The times at which a machine booted and at which its capacity ends.
-    MachineTimes,
     /// A GPU driver that does not start is a condition of its own.
     GpuDriverFault,
-    /// A command that could not run has not failed.
-    CouldNotRun,
     /// A heartbeat without utilization clears the earlier one.
     UnknownUtilization,
     /// Whether a scheduler can use a node, and who cordoned it there.
     SchedulerReadiness,
-    /// What a pool has learned from its scheduler about waiting and finished jobs.
-    PoolDemand,
     /// A pool that is being removed keeps its workload system.
     RetiringNotifier,
     /// Verification, replacements, rollout limits and spares ask whether a node is serving.
@@ -72,16 +55,8 @@ pub enum Feature {
     LastingHolds,
     /// The problems that only the leader can detect are in the log.
     Problems,
-    /// The serial numbers of GPUs, and the evidence of faults.
-    Evidence,
-    /// The sources of health data that each agent can read.
-    Coverage,
-    /// A rollout can expect a driver version.
-    ExpectedDriver,
     /// Any join token that may register a node readmits it after a reset.
     Readmission,
-    /// Wrong values in active checks are remembered, and can hold a node.
-    WrongValues,
     /// A machine without a recorded price counts at the configured one.
     ConfiguredPrices,
     /// A step that can end work needs a recent observation or its operation's own deadline.
@@ -90,16 +65,8 @@ pub enum Feature {
     ReturnToService,
     /// Incidents and their totals. They hold the verdicts and repairs of GPUs and nodes.
     Incidents,
-    /// A pool's waiting multi-node jobs, and its backoffs after attempts that started no work.
-    DemandBackoffs,
     /// The records of jobs that were hit by a fault, signaled or ended.
     JobRecords,
-    /// A multi-node job gets all of its machines, or they are released.
-    LaunchGroups,
-    /// Other systems remove machines and upgrade their drivers, and replace them on request.
-    Owners,
-    /// An operator can pause the whole fleet.
-    FleetPause,
     /// The owner of a cordon, whether a program has started and the name of a preflight check are
     /// fields, and are not read from messages. The event of a cordon has the cordon's own reason.
     TypedReasons,
@@ -108,19 +75,14 @@ pub enum Feature {
     /// A job is recorded once it has ended, a repair clears only earlier faults, and a termination
     /// that the provider has not accepted can be withdrawn.
     Effects,
-    /// Operators acknowledge problems, and the event of an alert has its severity.
-    Acknowledgments,
 }
 
 impl Feature {
     /// Returns the first feature level that has the feature. The features of a released level
     /// cannot change.
-    pub const fn level(self) -> u32 {
+    pub(crate) const fn level(self) -> u32 {
         match self {
             Self::AuditLog
-            | Self::NodeSecrets
-            | Self::Alerts
-            | Self::ConfigChanges
             | Self::Costs
             | Self::LaunchFailures
             | Self::RelaunchLimit
@@ -128,50 +90,37 @@ impl Feature {
             | Self::ReusedIds
             | Self::Repairs
             | Self::GpuRecords
-            | Self::SchedulerStatus
             | Self::CordonEndsDrain
             | Self::LostNodeExpiry
             | Self::ProviderRetirement
             | Self::StandDown => 1,
             Self::Operations
             | Self::ConfigHistory
-            | Self::MachineChecks
             | Self::Adoption
             | Self::ObserveMode
             | Self::Topology
             | Self::Markets
             | Self::Drift
-            | Self::MachineTimes
             | Self::GpuDriverFault
-            | Self::CouldNotRun
             | Self::UnknownUtilization
             | Self::SchedulerReadiness
-            | Self::PoolDemand
             | Self::RetiringNotifier => 2,
             Self::Serving
             | Self::LastingHolds
             | Self::Problems
-            | Self::Evidence
-            | Self::Coverage
-            | Self::ExpectedDriver
             | Self::Readmission
-            | Self::WrongValues
             | Self::ConfiguredPrices
             | Self::Occupancy
             | Self::ReturnToService
             | Self::Incidents
-            | Self::DemandBackoffs
             | Self::JobRecords
-            | Self::LaunchGroups
-            | Self::Owners
-            | Self::FleetPause
             | Self::TypedReasons => 3,
-            Self::Acknowledgments | Self::LeaderPlans | Self::Effects => 4,
+            Self::LeaderPlans | Self::Effects => 4,
         }
     }
 
     /// Returns whether a group at feature level `level` has the feature.
-    pub const fn is_in(self, level: u32) -> bool {
+    pub(crate) const fn is_in(self, level: u32) -> bool {
         level >= self.level()
     }
 }

@@ -15,7 +15,6 @@ pub(crate) mod nodes;
 pub(crate) mod observations;
 pub(crate) mod planner;
 pub(crate) mod proposals;
-pub(crate) mod repairs;
 mod uncordon_node;
 pub(crate) mod upgrade;
 pub(crate) mod verdicts;

@@ -6,7 +6,6 @@
 mod access;
 mod assertions;
 mod breaker;
-mod compat;
 mod config;
 mod cost;
 mod generator;
@@ -21,4 +20,5 @@ mod pause;
 mod pool;
 mod problem;
 mod proposal;
+mod replay;
 mod topology;

@@ -17,7 +17,7 @@ fn change(fleet: &Fleet, edit: impl FnOnce(&mut FleetSpec)) -> Kind {
     Kind::ApplyFleetSpec(ApplyFleetSpec {
         spec: Some(spec),
         compared_revision: fleet.state.spec_revision(),
-        if_unchanged: fleet.state.has_operations(),
+        if_unchanged: fleet.state.level() >= 2,
         ..Default::default()
     })
 }

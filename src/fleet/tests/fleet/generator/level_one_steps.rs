@@ -44,7 +44,7 @@ pub(crate) fn kind(
                 cordoned_by_us: two > 2,
                 activity: 0,
                 cordoned_by_others: reason,
-                is_automatic: one > 3 && fleet.state.has_operations(),
+                is_automatic: one > 3 && fleet.state.level() >= 2,
                 waits_for: "job 7".repeat(usize::from(two % 2)),
             }],
         }),

@@ -1,6 +1,6 @@
 //! Generates random proposals about operations and rollouts for the property tests.
 
-use navarch_fleet::{Feature, RepairAction, Step};
+use navarch_fleet::{RepairAction, Step};
 use navarch_proto::api::JobRecord;
 use navarch_proto::fleet::{
     AdvanceOperation, AdvanceRollout, CancelOperation, ChangeRollout, CreateOperation,
@@ -25,7 +25,7 @@ pub(crate) fn kind([one, two, three]: [u8; 3], node_id: String, fleet: &Fleet) -
         let end = navarch_proto::fleet::RecordMachineEnd { node_id, at_ms, reason: String::new() };
         return Kind::RecordMachineEnd(end);
     }
-    if fleet.state.supports(Feature::Problems) && (one ^ two ^ three) == 4 && one % 4 == 1 {
+    if fleet.state.level() >= 3 && (one ^ two ^ three) == 4 && one % 4 == 1 {
         let problem = navarch_analysis::Problem::of_pool(
             navarch_analysis::ProblemKind::Scheduler,
             &two.to_string(),
@@ -34,7 +34,7 @@ pub(crate) fn kind([one, two, three]: [u8; 3], node_id: String, fleet: &Fleet) -
         let (present, ended) = (vec![problem.to_record()], vec![format!("scheduler/{three}")]);
         return Kind::RecordProblems(navarch_proto::fleet::RecordProblems { present, ended });
     }
-    let has_jobs = fleet.state.supports(Feature::Occupancy);
+    let has_jobs = fleet.state.level() >= 3;
     if has_jobs && (one ^ two ^ three) == 4 && one % 2 == 0 {
         let work = String::new();
         return match two % 2 {
@@ -50,7 +50,7 @@ pub(crate) fn kind([one, two, three]: [u8; 3], node_id: String, fleet: &Fleet) -
 
 /// Builds a proposal for one of the current operations, or one that creates an operation.
 fn operation_kind([one, two, three]: [u8; 3], node_id: String, fleet: &Fleet) -> Kind {
-    let has_jobs = fleet.state.supports(Feature::Occupancy);
+    let has_jobs = fleet.state.level() >= 3;
     let operations: Vec<_> = fleet.state.operations().map(|(_, operation)| operation).collect();
     let chosen = operations.get(usize::from(one) % operations.len().max(1));
     let Some(operation) = chosen.filter(|_| three > 0) else {
@@ -119,7 +119,7 @@ fn job(number: u8, outcome: u8) -> JobRecord {
 
 /// Builds a proposal that records what a scheduler reports.
 fn scheduler_kind([one, two, three]: [u8; 3], node_id: String, fleet: &Fleet) -> Kind {
-    if one % 2 == 0 && two % 2 == 1 && fleet.state.supports(Feature::LaunchGroups) {
+    if one % 2 == 0 && two % 2 == 1 && fleet.state.level() >= 3 {
         let release = Some(GroupRelease { gang_limit: three.into(), ..GroupRelease::default() });
         let deferred = (three > 0).then(|| LaunchGroup { release, ..LaunchGroup::default() });
         return Kind::RecordLaunchGroups(RecordLaunchGroups {
@@ -137,7 +137,7 @@ fn scheduler_kind([one, two, three]: [u8; 3], node_id: String, fleet: &Fleet) ->
             pool: "a".to_owned(),
             demand: Some(PoolDemand { nodes: Some(three.into()), ..PoolDemand::default() }),
             shapes: Some(LearnedShapes { by_location: [("eu".to_owned(), shape)].into() }),
-            backoffs: fleet.state.supports(Feature::DemandBackoffs).then(|| DemandBackoffs {
+            backoffs: (fleet.state.level() >= 3).then(|| DemandBackoffs {
                 waste: Some(WastedRounds { count: two.into(), ..WastedRounds::default() }),
                 ..DemandBackoffs::default()
             }),
@@ -149,7 +149,7 @@ fn scheduler_kind([one, two, three]: [u8; 3], node_id: String, fleet: &Fleet) ->
         verdict: (two % 3).into(),
         ..NotReady::default()
     });
-    let has_owners = fleet.state.supports(Feature::Owners);
+    let has_owners = fleet.state.level() >= 3;
     if let Some(node) = fleet.state.node(&node_id).filter(|_| has_owners && two == 2) {
         let registered_ms = node.registered_at.as_ms();
         let nodes = vec![remove_nodes::Entry { node_id, registered_ms, reason: String::new() }];

@@ -128,7 +128,7 @@ impl Step {
             22..=33 => self.instance_kind(fleet),
             34..=47 => self.fleet_kind(fleet),
             48..=51 => breaker_steps::kind((self.verb, self.one, self.two, self.three), fleet),
-            62.. if fleet.state.has_operations() => {
+            62.. if fleet.state.level() >= 2 => {
                 level_two_steps::kind(self.numbers(), self.node(), fleet)
             }
             62.. => self.report_kind(fleet),

@@ -42,7 +42,7 @@ pub(crate) fn random(fleet: &Fleet, node_id: String, [one, two, three]: [u8; 3])
         deciding_event: (two == 3).then(|| DecidingEvent { code: 79, ..DecidingEvent::default() }),
         also_found: (two == 3 && one > 2).then(|| also(one)).into_iter().collect(),
         observations: Vec::new(),
-        lists_notices: one == 0 && fleet.state.has_operations(),
+        lists_notices: one == 0 && fleet.state.level() >= 2,
     }
 }
 
