@@ -77,8 +77,8 @@ pub struct Api {
 
 /// The dependencies of an [`Api`].
 pub struct ApiParts {
-    /// The replicated log and fleet state. The field name is kept for compatibility.
-    pub ledger: FleetStore,
+    /// The replicated log and fleet state.
+    pub store: FleetStore,
     /// The Raft replica, used for forwarding, membership and status.
     pub replica: Replica,
     /// The time of each node's last heartbeat.
@@ -106,12 +106,7 @@ impl Api {
             autoscalers: parts.autoscalers,
             closing: parts.closing,
             metrics: MetricsState::new(parts.connections),
-            ..Self::without_replica(
-                parts.ledger,
-                parts.liveness,
-                parts.spawner,
-                SharedRng::system(),
-            )
+            ..Self::without_replica(parts.store, parts.liveness, parts.spawner, SharedRng::system())
         })
     }
 

@@ -11,7 +11,7 @@ pub(crate) fn hold(fleet: &FleetState, spec: &PoolSpec, now: LogTime) -> Option<
     let lost = pool.grown_to.min(fleet.wanted_size(pool)).saturating_sub(size);
     // A pool that has spent its cost budget may replace lost machines but not grow. Launches beyond
     // `max_repurchases_per_hour` would count as growth, so they are not allowed.
-    let left = fleet.repurchases_left(spec, now).max(spec.min_nodes.saturating_sub(size));
+    let left = fleet.relaunches_left(spec, now).max(spec.min_nodes.saturating_sub(size));
     Some((lost.min(left), reason))
 }
 

@@ -1,7 +1,7 @@
 //! Computes when the leader must next expire node commands or delete old records.
 
 use crate::{
-    limits::{LONGEST_BACKOFF_MS, RETAIN_COMMANDS_MS, RETAIN_RULE_REMARKS_MS},
+    limits::{LONGEST_BACKOFF_MS, RETAIN_COMMANDS_MS, RETAIN_RULE_NOTICES_MS},
     node::{liveness::Liveness, model::Node},
     operation::model::Cause,
     pool::metrics::PoolMetrics,
@@ -23,13 +23,13 @@ impl FleetState {
         let command = self.commands.ends().next().map(|(at, _)| at.plus_ms(RETAIN_COMMANDS_MS));
         let backoff =
             self.backoffs.values().map(|backoff| backoff.until.plus_ms(LONGEST_BACKOFF_MS)).min();
-        let gpu = self.given_up_gpus.values().map(|known| known.gpu.until).min();
+        let gpu = self.quarantined_gpus.values().map(|known| known.gpu.until).min();
         let request = self.requests.next_expiry();
         let metrics = self.pool_metrics.values().filter_map(PoolMetrics::next_expiry).min();
         let breaker = self.breakers.values().filter_map(|breaker| breaker.forgotten_at()).min();
         let history = self.histories.next_expiry();
         let gpu_record = self.gpu_records.next_expiry();
-        let remark = self.rule_remarks.values().map(|made| made.at.plus_ms(RETAIN_RULE_REMARKS_MS));
+        let notice = self.rule_notices.values().map(|made| made.at.plus_ms(RETAIN_RULE_NOTICES_MS));
         let lost = self.nodes.inactive().filter_map(|node| self.drop_time(node)).min();
         [
             instance,
@@ -42,7 +42,7 @@ impl FleetState {
             history,
             gpu_record,
             self.incidents.next_expiry(),
-            remark.min(),
+            notice.min(),
             lost,
         ]
         .into_iter()

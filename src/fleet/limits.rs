@@ -58,12 +58,12 @@ pub const LONGEST_LAUNCH_BACKOFF: u64 = 60;
 /// Maximum locations per pool with recorded launch failures. Further locations are not recorded.
 pub const MAX_LAUNCH_FAILURES: usize = 1000;
 /// Lower bound of a pool's default hourly limit on launches that replace lost machines.
-pub const LEAST_REPURCHASES: u32 = 10;
+pub const LEAST_RELAUNCHES: u32 = 10;
 
 /// How long the GPUs of a machine that failed as unhealthy stay quarantined: one week.
-pub const RETAIN_GIVEN_UP_GPUS_MS: u64 = 7 * 24 * 3_600 * 1000;
+pub const RETAIN_QUARANTINED_GPUS_MS: u64 = 7 * 24 * 3_600 * 1000;
 /// Maximum quarantined GPUs. Further GPUs are not recorded.
-pub const MAX_GIVEN_UP_GPUS: usize = 10_000;
+pub const MAX_QUARANTINED_GPUS: usize = 10_000;
 
 /// How long GPU incidents are retained: 90 days.
 pub const RETAIN_INCIDENTS_MS: u64 = 90 * 24 * 3_600 * 1000;
@@ -89,9 +89,9 @@ pub const MAX_HISTORY: usize = 1_000_000;
 /// Maximum health events recorded from one health report.
 pub const MAX_REPORTED_EVENTS: usize = 9 * MAX_KIND_HISTORY;
 /// How long a duplicate notice about a health rule is suppressed: one hour.
-pub const RETAIN_RULE_REMARKS_MS: u64 = 3_600 * 1000;
+pub const RETAIN_RULE_NOTICES_MS: u64 = 3_600 * 1000;
 /// Maximum logged health rule errors and dry-run matches per hour. Metrics count the rest.
-pub const MAX_RULE_REMARKS: usize = 1_000;
+pub const MAX_RULE_NOTICES: usize = 1_000;
 /// Maximum additional findings (rules and checks beyond the first) retained for a node with an
 /// active unhealthy verdict.
 pub const MAX_FINDINGS: usize = 16;

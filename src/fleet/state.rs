@@ -82,7 +82,7 @@ pub struct FleetState {
     pub(crate) commands: CommandTable,
     pub(crate) backoffs: OrdMap<Offering, Backoff>,
     /// Quarantined GPUs, by UUID.
-    pub(crate) given_up_gpus: OrdMap<Arc<str>, Quarantine>,
+    pub(crate) quarantined_gpus: OrdMap<Arc<str>, Quarantine>,
     /// The entries of GPU histories that belong to no incident. Empty at feature level 0.
     pub(crate) gpu_records: GpuRecordTable,
     /// API tokens, by id (the public part of the token).
@@ -92,7 +92,7 @@ pub struct FleetState {
     /// Health events of known nodes.
     pub(crate) histories: HistoryTable,
     /// Recently logged errors and dry-run matches of health rules, kept to suppress duplicates.
-    pub(crate) rule_remarks: OrdMap<RuleNoticeKey, RuleNotice>,
+    pub(crate) rule_notices: OrdMap<RuleNoticeKey, RuleNotice>,
     pub(crate) requests: IdempotencyTable,
     pub(crate) journal: Journal,
     /// The audit log. Empty at feature level 0.
@@ -146,12 +146,12 @@ impl Default for FleetState {
             pool_metrics: OrdMap::new(),
             commands: CommandTable::default(),
             backoffs: OrdMap::new(),
-            given_up_gpus: OrdMap::new(),
+            quarantined_gpus: OrdMap::new(),
             gpu_records: GpuRecordTable::default(),
             tokens: OrdMap::new(),
             breakers: OrdMap::new(),
             histories: HistoryTable::default(),
-            rule_remarks: OrdMap::new(),
+            rule_notices: OrdMap::new(),
             requests: IdempotencyTable::default(),
             journal: Journal::default(),
             audit: Audit::default(),

@@ -90,7 +90,7 @@ impl Verdict {
                 RuleRemarkKind::Shadowed => Arc::from(node.id.as_str()),
             };
             let key = RuleNoticeKey { kind, rule: Arc::from(rule), node_id };
-            !fleet.has_rule_remark(&key, fleet.log_time())
+            !fleet.has_rule_notice(&key, fleet.log_time())
         };
         failed
             .chain(shadowed)

@@ -84,7 +84,7 @@ pub fn removal_order<'a>(
 }
 
 fn condition(node: &Node) -> u8 {
-    match node.administrative {
+    match node.scheduling_state {
         _ if node.operation().is_some_and(|operation| operation.cause == Cause::ScaleDown) => 0,
         SchedulingState::Draining(_) | SchedulingState::Terminated => 0,
         SchedulingState::Active | SchedulingState::Cordoned

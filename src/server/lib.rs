@@ -278,7 +278,7 @@ impl Assembly {
         let (liveness, reports) = (Arc::<Liveness>::default(), Reports::default());
         let last_reports = reports.clone();
         let api = Api::new(ApiParts {
-            ledger: store.clone(),
+            store: store.clone(),
             replica: replica.clone(),
             liveness: Arc::clone(&liveness),
             reports: Arc::new(move || last_reports.all()),
@@ -307,7 +307,7 @@ impl Assembly {
         let controllers =
             controller_set::make(options, &host, &replica, &store, handles, &stopping);
         let parts = LeaderParts {
-            ledger: store.clone(),
+            store: store.clone(),
             liveness,
             controllers: backup::add(controllers, options, &host, &replica, &store, api.backups()),
             reports: reports.clone(),

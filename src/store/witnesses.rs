@@ -114,7 +114,7 @@ impl Witnesses {
         // A webhook is asked only during a drain. Below feature level 4, a machine that fails its
         // preflight check gets none.
         let is_unasked = node.operation().is_some_and(|one| one.cause == Cause::Preflight)
-            && !matches!(node.administrative, SchedulingState::Draining(_));
+            && !matches!(node.scheduling_state, SchedulingState::Draining(_));
         (fleet.has_workload_system(node) && !is_unasked).then(|| {
             let answer = self.webhooks.lock().get(&node.number).cloned();
             answer.unwrap_or_else(|| unknown("the workload system has not been asked yet"))

@@ -120,7 +120,7 @@ fn logged_work(node: &Node, operation: &Operation) -> Option<String> {
     let is_draining = operation.step() == Some(Step::Drain);
     let work = node.scheduler.as_ref().map_or("", |status| &status.waits_for);
     match &*operation.waits_for {
-        _ if !is_draining && node.administrative.unfinished_drain().is_none() => None,
+        _ if !is_draining && node.scheduling_state.unfinished_drain().is_none() => None,
         "" if work.is_empty() => {
             is_draining.then(|| "waiting for the node's work to end".to_owned())
         }

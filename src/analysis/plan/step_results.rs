@@ -186,7 +186,7 @@ fn drain_result(
     operation: &Operation,
     now: LogTime,
 ) -> Option<Transition> {
-    let SchedulingState::Draining(drain) = node.administrative else { return None };
+    let SchedulingState::Draining(drain) = node.scheduling_state else { return None };
     let started_at = operation.started_at?;
     if drain.drained {
         return Some(Transition::Conclude(StepResult::Succeeded, String::new()));

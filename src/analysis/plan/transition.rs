@@ -53,7 +53,7 @@ fn replanning(fleet: &FleetState, node: &Node, operation: &Operation, need: Need
     // The drain before a reset may have left work that the next repair disturbs.
     let is_wider = fleet.scope(node) != RepairScope::Node
         && need.goal != operation.goal
-        && node.administrative.unfinished_drain().is_some();
+        && node.scheduling_state.unfinished_drain().is_some();
     if operation.drain.is_some() && operation.has_done(Step::Drain) && !is_wider {
         plan.retain(|step| *step != Step::Drain);
     }
@@ -216,7 +216,7 @@ fn outlasts_fault(fleet: &FleetState, node: &Node, operation: &Operation) -> boo
         return node.reports_gpu_processes() || !awaits_idle_gpus(fleet, node, operation);
     }
     if operation.has_done(Step::Drain) {
-        let is_free = node.administrative.unfinished_drain().is_none() && operation.attempts == 0;
+        let is_free = node.scheduling_state.unfinished_drain().is_none() && operation.attempts == 0;
         // The agent discards its results when it attempts a repair, even one that cannot run.
         let awaits_result =
             operation.attempts > 0 && node.conditions().iter().any(|one| one.is_unknown);

@@ -71,10 +71,10 @@ fn old_backup(fleet: &FleetState, now: LogTime) -> Option<Problem> {
 
 fn failing_rules(fleet: &FleetState, now: LogTime) -> Vec<Problem> {
     let failed = fleet
-        .rule_remarks()
-        .filter(|(key, _)| key.kind == RuleRemarkKind::Failed && fleet.has_rule_remark(key, now));
-    let problems = failed.map(|(key, remark)| {
-        let text = format!("health rule {} {} (on node {})", key.rule, remark.text, remark.node_id);
+        .rule_notices()
+        .filter(|(key, _)| key.kind == RuleRemarkKind::Failed && fleet.has_rule_notice(key, now));
+    let problems = failed.map(|(key, notice)| {
+        let text = format!("health rule {} {} (on node {})", key.rule, notice.text, notice.node_id);
         Problem::new(ProblemKind::HealthRule, &key.rule, text, "navarch config get")
     });
     problems.collect()

@@ -41,7 +41,7 @@ pub fn basic_node_info(node: &Node, last_seen: Option<LastSeen>) -> api::NodeInf
         health_also_found_by: node.health.also.iter().map(|one| one.rule.to_string()).collect(),
         unhealthy_reasons: node.health.active_descriptions(),
         drained: matches!(
-            node.administrative,
+            node.scheduling_state,
             SchedulingState::Draining(Drain { drained: true, .. })
         ),
         ..api::NodeInfo::default()

@@ -106,7 +106,7 @@ pub fn holds_info(fleet: &FleetState, node: &Node, now: LogTime) -> Vec<NodeHold
     if let Some(one) = node.operation().filter(|one| may_cordon && one.holds_node()) {
         all.push(hold("operation", &one.id.to_string(), &one.reason, Some(one.created_at)));
     }
-    let spare = |since| hold("spare", "", &node.administrative_reason, Some(since));
+    let spare = |since| hold("spare", "", &node.scheduling_reason, Some(since));
     all.extend(node.spare_since.map(spare));
     all
 }
@@ -228,7 +228,7 @@ fn agent_activity(
     let work = node.scheduler.as_ref().map_or("", |status| &status.waits_for);
     let may_wait = !node.is_lost() && !fleet.is_past_deadline(node, fleet.log_time());
     let has_work =
-        !node.is_lost() && !work.is_empty() && node.administrative.unfinished_drain().is_some();
+        !node.is_lost() && !work.is_empty() && node.scheduling_state.unfinished_drain().is_some();
     if may_wait && has_work {
         let (text, of_jobs) = drain_activity(fleet, node, operation, work);
         return (text, of_jobs.or(expires));
@@ -263,7 +263,7 @@ fn activity(
     let command = operation.command.as_ref().and_then(|id| fleet.command(id.as_str()));
     let deadline = command.map(|command| command.deadline);
     let work = node.scheduler.as_ref().map_or("", |status| &status.waits_for);
-    let text = match (step, node.administrative) {
+    let text = match (step, node.scheduling_state) {
         (Step::Drain, _) if operation.cause == Cause::NotJoined && work.is_empty() => {
             "waiting for the scheduler to confirm that the machine runs no work"
         }

@@ -78,8 +78,8 @@ fn outcome(fleet: &FleetState, node_id: &str, since: u64) -> Option<Result<(), S
     if let Some(first) = after(since).next() {
         return Some(first);
     }
-    let administrative = fleet.node(node_id).map(|node| node.administrative);
-    match administrative {
+    let scheduling_state = fleet.node(node_id).map(|node| node.scheduling_state);
+    match scheduling_state {
         Some(SchedulingState::Draining(Drain { accepted: false, drained: false, .. })) => None,
         // The call succeeds at once if the workload system already accepted this drain, or the
         // drain has finished.

@@ -85,7 +85,7 @@ fn waiting_turn(fleet: &FleetState, kind: &Kind, actor: &str) -> Option<WaitingT
     let node = fleet.node(node_id).filter(|node| !(*keep_verdict && node.health.latched))?;
     let is_in_service = node.operator_hold().is_none()
         && !node.health.latched
-        && (node.administrative == SchedulingState::Active || node.spare_since.is_some());
+        && (node.scheduling_state == SchedulingState::Active || node.spare_since.is_some());
     let is_canceled = |rollout: &&Arc<Rollout>| {
         let is_repair = rollout.spec.ignores_pool_windows
             && rollout.spec.windows.is_empty()

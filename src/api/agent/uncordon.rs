@@ -67,7 +67,7 @@ fn objection(fleet: &FleetState, node: &Node) -> Option<String> {
             "node {id} has failed its preflight check; once it is fixed, run {clear}"
         ));
     }
-    let is_out = node.administrative != SchedulingState::Active && node.spare_since.is_none();
+    let is_out = node.scheduling_state != SchedulingState::Active && node.spare_since.is_none();
     let why = match node.operation() {
         _ if node.operator_hold().is_some() => return None,
         _ if node.health.latched => format!(
@@ -109,7 +109,7 @@ mod tests {
                 UncordonNode { node_id: node_id(), keep_verdict: true, ..Default::default() };
             accept(prepare(&store.view().fleet, Kind::UncordonNode(plain), &author).unwrap());
             let node = store.view().fleet.node("n").cloned().unwrap();
-            (node.operator_hold().is_some(), node.operation().is_some(), node.administrative)
+            (node.operator_hold().is_some(), node.operation().is_some(), node.scheduling_state)
         };
         assert_eq!(uncordon(), (false, true, SchedulingState::Cordoned));
         assert_eq!(uncordon(), (false, false, SchedulingState::Active));

@@ -46,7 +46,7 @@ pub(crate) fn register(
         }
     }
     let quarantined = Gauge::<i64>::default();
-    quarantined.set(fleet.given_up_gpus().count().try_into().unwrap_or(i64::MAX));
+    quarantined.set(fleet.quarantined_gpus().count().try_into().unwrap_or(i64::MAX));
     registry.register(
         "node_states",
         "Nodes of a pool, by the state that `navarch list` shows",

@@ -187,11 +187,11 @@ fn failing_rules(api: &Api, fleet: &FleetState) -> Vec<String> {
              this replica (events are treated as degraded): {problem}"
         )
     });
-    let failed = fleet.rule_remarks().filter(|(key, _)| {
-        key.kind == RuleRemarkKind::Failed && fleet.has_rule_remark(key, fleet.log_time())
+    let failed = fleet.rule_notices().filter(|(key, _)| {
+        key.kind == RuleRemarkKind::Failed && fleet.has_rule_notice(key, fleet.log_time())
     });
     let failed = failed
-        .map(|(key, remark)| format!("{} {} (on node {})", key.rule, remark.text, remark.node_id));
+        .map(|(key, notice)| format!("{} {} (on node {})", key.rule, notice.text, notice.node_id));
     unusable.into_iter().chain(failed).collect()
 }
 
@@ -214,7 +214,7 @@ fn nodes_by_status(view: &View) -> HashMap<String, u32> {
 
 fn drained_nodes(fleet: &FleetState) -> u32 {
     let drained = fleet.nodes().filter(|node| {
-        matches!(node.administrative, SchedulingState::Draining(Drain { drained: true, .. }))
+        matches!(node.scheduling_state, SchedulingState::Draining(Drain { drained: true, .. }))
     });
     u32::try_from(drained.count()).unwrap_or(u32::MAX)
 }

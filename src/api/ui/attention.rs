@@ -119,12 +119,12 @@ pub(super) fn why(node: &Node, ctx: &PageContext) -> Html {
         (NodeState::Cordoned, ..) if !held.is_empty() => {
             format!("the node is out of service in the scheduler: {held}")
         }
-        _ => node.administrative_reason.to_string(),
+        _ => node.scheduling_reason.to_string(),
     };
     let reason = if reason.is_empty() { "no reason was given" } else { &reason };
     html! {
         (untrusted(&sentence(reason)))
-        @if let SchedulingState::Draining(drain) = node.administrative {
+        @if let SchedulingState::Draining(drain) = node.scheduling_state {
             @if drain.drained { " The node is drained." } @else { " The node is draining." }
         }
         @if node.health.latched && ctx.fleet.mode_of(node) == navarch_fleet::Mode::Observe {

@@ -33,8 +33,8 @@ pub(super) fn node(ctx: &PageContext, node: &Node, metrics: &GetNodeMetricsRespo
                 div class="title" {
                     (square.alone()) h1 { (untrusted(id)) }
                     span class=(if state.is_failed() { "pill bad" } else { "pill" }) { (state) }
-                    @if state.is_failed() && matches!(node.administrative, SchedulingState::Draining(_)) {
-                        span class="pill" { (node.administrative) }
+                    @if state.is_failed() && matches!(node.scheduling_state, SchedulingState::Draining(_)) {
+                        span class="pill" { (node.scheduling_state) }
                     }
                 }
                 p class="why" { (condition(ctx, node, square, &brief.cause)) }
@@ -97,7 +97,8 @@ fn cleared_verdict(ctx: &PageContext, node: &Node) -> Html {
 
 fn actions(ctx: &PageContext, node: &Node) -> Html {
     let id = node.id.as_str();
-    let is_active = matches!(node.administrative, SchedulingState::Active) && !node.health.latched;
+    let is_active =
+        matches!(node.scheduling_state, SchedulingState::Active) && !node.health.latched;
     // Offer a cordon even if a fault or an operation has already cordoned the node, because an
     // operator's cordon puts the node into maintenance, which suspends automatic repairs.
     let can_hold = node.operator_hold().is_none() && node.spare_since.is_none();

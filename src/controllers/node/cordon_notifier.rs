@@ -227,7 +227,7 @@ fn announcement(fleet: &FleetState, event: &FleetEvent, node_id: &str) -> Option
         kind if kind == EventKind::NodeCordoned.as_str() => AnnouncementKind::Cordon,
         kind if kind == EventKind::NodeUncordoned.as_str() => {
             // The node may be cordoned again by the time of the announcement.
-            match fleet.node(node_id).map(|node| node.administrative) {
+            match fleet.node(node_id).map(|node| node.scheduling_state) {
                 Some(SchedulingState::Cordoned) => AnnouncementKind::Cordon,
                 Some(_) | None => AnnouncementKind::Uncordon,
             }

@@ -156,10 +156,10 @@ async fn drain_reason_names_the_earliest_of_several_announced_cloud_interruption
     let (far, near) = (named("retirement", 3 * HOUR), named("spot interruption", 120));
     fleet.report(NODE, vec![far.clone()]).await;
     fleet.report(NODE, vec![far.clone(), near]).await;
-    assert_eq!(&*fleet.world.node(NODE).administrative_reason, "spot interruption");
+    assert_eq!(&*fleet.world.node(NODE).scheduling_reason, "spot interruption");
     fleet.report(NODE, vec![far]).await;
     assert_eq!(
-        (&*fleet.world.node(NODE).administrative_reason, fleet.status(NODE)),
+        (&*fleet.world.node(NODE).scheduling_reason, fleet.status(NODE)),
         ("retirement", NodeStatus::Unhealthy),
         "the drain ends with the notice that caused it"
     );

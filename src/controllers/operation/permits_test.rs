@@ -64,7 +64,7 @@ async fn job_that_starts_after_a_command_for_a_free_node_is_shown_and_gets_its_t
     fail(&mut fleet, false).await;
     assert_eq!(permit(&fleet), CommandPermit::IfIdle { may_be_blind: false, ends_wait: false });
     fleet.report_processes(NODE, true).await;
-    assert!(fleet.world.node(NODE).administrative.unfinished_drain().is_some());
+    assert!(fleet.world.node(NODE).scheduling_state.unfinished_drain().is_some());
     assert_eq!(fleet.info(NODE).message, "waiting for the GPU processes to end");
     fleet.answer(NODE, "reset-gpu", "not run: a process uses the GPUs").await;
     fleet.run(HOUR - 60).await;

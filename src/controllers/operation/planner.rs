@@ -311,7 +311,7 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         let scope = self.fleet.scope(node);
         let seen = self.schedulers.observe_within(self.fleet, node, &scope, self.now);
         let is_accepted =
-            node.administrative.unfinished_drain().is_some_and(|drain| drain.accepted);
+            node.scheduling_state.unfinished_drain().is_some_and(|drain| drain.accepted);
         let clearance = clear_step(self.fleet, node, &seen, self.now).ok()?;
         let reason = match clearance.witness() {
             Witness::Busy => gave_up(&seen.occupancy),

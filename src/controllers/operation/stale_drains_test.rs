@@ -68,7 +68,7 @@ async fn restore_keeps_neither_the_result_nor_the_deadline_of_an_operators_drain
         let restore = BeginAdoption { machine_tag: "old".to_owned(), ..Default::default() };
         fleet.world.accept(Kind::BeginAdoption(restore));
         fleet.run(120).await;
-        assert_eq!(fleet.world.node(NODE).administrative.to_string(), "cordoned");
+        assert_eq!(fleet.world.node(NODE).scheduling_state.to_string(), "cordoned");
         fleet.world.accept(Kind::EndAdoption(EndAdoption {}));
         fleet.scale(4);
         fleet.run(1).await;

@@ -117,13 +117,13 @@ impl Waits {
         let operation = node.operation();
         let next = operation.filter(|one| one.command.is_none()).and_then(Operation::step);
         let terminating = fleet.instance_of(node).filter(|one| !one.is_live());
-        let is_draining = matches!(node.administrative, SchedulingState::Draining(_));
+        let is_draining = matches!(node.scheduling_state, SchedulingState::Draining(_));
         // The finished drain of such a node is not reopened.
         let has_work_again = || {
             fleet.is_judged_by_utilization(node)
                 && !self.0.observe(fleet, node, now).occupancy.jobs().is_empty()
         };
-        let waits = node.administrative.unfinished_drain().is_some()
+        let waits = node.scheduling_state.unfinished_drain().is_some()
             || (is_draining && (terminating.is_some() || has_work_again()))
             || next.is_some_and(Step::ends_work);
         // A lost node that its scheduler protects has an alert of its own.

@@ -114,7 +114,7 @@ async fn paused_pool_is_neither_scaled_nor_repaired() {
     scale(&world, 1, 0);
     world.reconcile(&mut ScaleDown::new(Arc::clone(&world.liveness)));
     world.reconcile(&mut world.operations());
-    assert_eq!(world.node("m-i2").administrative.to_string(), "active");
+    assert_eq!(world.node("m-i2").scheduling_state.to_string(), "active");
     world.accept(pause(false));
     scale(&world, 4, 0);
     world.reconcile(&mut Provisioner::new(Arc::clone(&world.providers)));

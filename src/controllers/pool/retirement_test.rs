@@ -109,7 +109,7 @@ async fn new_leader_resumes_pool_removal() {
         world.advance(1).await;
     }
     let (fleet, draining) = (world.fleet(), ["m-i1", "m-i2"]);
-    assert_eq!(draining.map(|id| world.node(id).administrative.to_string()), ["draining"; 2]);
+    assert_eq!(draining.map(|id| world.node(id).scheduling_state.to_string()), ["draining"; 2]);
     assert_eq!(fleet.pool_counts("a").occupancy(), 2, "the booting instance needs no drain");
     world.new_session();
     let mut loops = Loops::new(&world);
@@ -137,14 +137,14 @@ async fn pool_removal_can_be_paused_and_cancelled() {
     world.accept(pause(false));
     world.reconcile(&mut scale_down);
     world.reconcile(&mut world.operations());
-    let administrative = |id: &str| world.node(id).administrative.to_string();
-    assert_eq!(["m-i1", "m-i2"].map(administrative), ["draining"; 2]);
+    let scheduling_state = |id: &str| world.node(id).scheduling_state.to_string();
+    assert_eq!(["m-i1", "m-i2"].map(scheduling_state), ["draining"; 2]);
     let whole = spec(vec![pool("a", 0, 9), pool("b", 0, 9)]);
     let spec = Some(whole);
     world.accept(Kind::ApplyFleetSpec(ApplyFleetSpec { spec, ..ApplyFleetSpec::default() }));
     world.reconcile(&mut scale_down);
     world.reconcile(&mut world.operations());
-    assert_eq!(["m-i1", "m-i2"].map(administrative), ["active"; 2]);
+    assert_eq!(["m-i1", "m-i2"].map(scheduling_state), ["active"; 2]);
     assert_eq!(world.fleet().pool("a").unwrap().target, 2);
 }
 

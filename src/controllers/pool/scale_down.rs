@@ -140,7 +140,7 @@ impl ScaleDown {
     /// another instance is preferred.
     fn is_held(&self, fleet: &FleetState, instance: &Instance, now_ms: u64) -> bool {
         let node = fleet.node_of_instance(instance.id.as_str());
-        node.is_some_and(|node| match node.administrative {
+        node.is_some_and(|node| match node.scheduling_state {
             SchedulingState::Active | SchedulingState::Cordoned => {
                 self.drain_backoff.hold(node.id.as_str(), now_ms)
             }

@@ -139,30 +139,30 @@ async fn scale_down_keeps_draining_the_selected_node_when_utilization_changes() 
 #[tokio::test(flavor = "current_thread")]
 async fn scale_down_drain_is_cancelled_when_target_rises() {
     let world = running_with_webhook(4);
-    let administrative = |id: &str| world.node(id).administrative.to_string();
+    let scheduling_state = |id: &str| world.node(id).scheduling_state.to_string();
     cordon(&world, "m-i4");
     scale(&world, 2);
     pass(&world);
-    assert_eq!(["m-i1", "m-i4"].map(administrative), ["draining"; 2]);
+    assert_eq!(["m-i1", "m-i4"].map(scheduling_state), ["draining"; 2]);
     scale(&world, 4);
     pass(&world);
-    assert_eq!(["m-i1", "m-i4"].map(administrative), ["active", "cordoned"]);
+    assert_eq!(["m-i1", "m-i4"].map(scheduling_state), ["active", "cordoned"]);
     scale(&world, 2);
     pass(&world);
     world.advance(7 * 86_400).await;
     world.reconcile(&mut world.drainer());
-    assert_eq!(["m-i1", "m-i4"].map(administrative), ["draining"; 2], "work may run for weeks");
+    assert_eq!(["m-i1", "m-i4"].map(scheduling_state), ["draining"; 2], "work may run for weeks");
     for node_id in ["m-i1", "m-i4"].map(str::to_owned) {
         let finish = navarch_proto::fleet::FinishDrain { node_id, ..Default::default() };
         world.accept(Kind::FinishDrain(finish));
     }
-    assert_eq!(["m-i1", "m-i4"].map(administrative), ["drained"; 2]);
+    assert_eq!(["m-i1", "m-i4"].map(scheduling_state), ["drained"; 2]);
     // Raising the target also undoes a finished drain, but not one that an operator requested.
     scale(&world, 4);
     let node_id = "m-i2".to_owned();
     world.accept(Kind::DrainNode(DrainNode { node_id, ..DrainNode::default() }));
     pass(&world);
-    assert_eq!(["m-i1", "m-i2", "m-i4"].map(administrative), ["active", "draining", "cordoned"]);
+    assert_eq!(["m-i1", "m-i2", "m-i4"].map(scheduling_state), ["active", "draining", "cordoned"]);
     assert_eq!(world.fleet().pool_counts("a").size(), 4);
 }
 
@@ -175,12 +175,12 @@ async fn canceling_a_scale_down_does_not_clear_the_nodes_unhealthy_status() {
     pass(&world);
     assert_eq!(cause().as_deref(), Some("scale-down"));
     world.reconcile(&mut world.drainer());
-    assert_eq!(world.node("m-i2").administrative.to_string(), "drained");
+    assert_eq!(world.node("m-i2").scheduling_state.to_string(), "drained");
     scale(&world, 3);
     pass(&world);
     assert_eq!(cause(), None);
     let node = world.node("m-i2");
-    assert_eq!((node.administrative, node.health.latched), (SchedulingState::Cordoned, true));
+    assert_eq!((node.scheduling_state, node.health.latched), (SchedulingState::Cordoned, true));
     // A node that is due for replacement is replaced instead.
     world.report("m-i2", HealthStatus::Healthy, HealthStatus::Unhealthy);
     scale(&world, 2);

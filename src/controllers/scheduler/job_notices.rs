@@ -150,7 +150,7 @@ impl JobNotices {
             if let Some(permission) = &orders.overdue {
                 add(job, JobOutcome::Evicted, overdue(permission.reason()));
             } else if job.is_movable {
-                let reason = format!("the node is draining: {}", node.administrative_reason);
+                let reason = format!("the node is draining: {}", node.scheduling_reason);
                 add(job, JobOutcome::Evicted, reason.trim_end_matches([':', ' ']).to_owned());
             }
         }

@@ -38,7 +38,7 @@ async fn objections_in(
     let view = matching::view(fleet, spec, name, snapshot, &BTreeSet::new());
     let cordoned: Vec<String> = fleet
         .nodes()
-        .filter(|node| node.administrative == SchedulingState::Active)
+        .filter(|node| node.scheduling_state == SchedulingState::Active)
         .filter(|node| !node.health.latched && !node.is_lost())
         .filter_map(|node| match view.node(node.id.as_str())?.cordoned_by_us.as_deref()? {
             "" => Some(node.id.to_string()),

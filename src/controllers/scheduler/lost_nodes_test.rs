@@ -236,7 +236,7 @@ async fn replacing_a_drained_node_with_a_job() -> Fixture {
         ..Default::default()
     }));
     world.run(20).await;
-    assert_eq!(world.fleet.node("m-i2").administrative.to_string(), "drained");
+    assert_eq!(world.fleet.node("m-i2").scheduling_state.to_string(), "drained");
     world.slurm.run("n2", &["job 17"]);
     world.run(10).await;
     world.fleet.accept(Kind::CreateOperation(CreateOperation { node_id, cause, action, reason }));

@@ -167,7 +167,7 @@ fn is_observed(fleet: &FleetState, seen: &SchedulerNode) -> bool {
 }
 
 fn is_live(node: &Node) -> bool {
-    node.administrative != SchedulingState::Terminated
+    node.scheduling_state != SchedulingState::Terminated
 }
 
 /// Maps the host names and addresses of unmatched fleet nodes to their node IDs. A name that

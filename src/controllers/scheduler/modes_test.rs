@@ -22,7 +22,7 @@ async fn each_mode_allows_one_more_step() {
     let mut racks = Racks::new("").await;
     racks.fail("n0").await;
     assert_eq!(racks.slurm.take_calls(), Vec::<String>::new());
-    assert_eq!(racks.fleet.world.node("n0").administrative, SchedulingState::Active);
+    assert_eq!(racks.fleet.world.node("n0").scheduling_state, SchedulingState::Active);
     assert_eq!(
         racks.fleet.info("n0").message,
         "would run cordon, drain, reset-gpu, verify, but pool racks is in observe mode; set \

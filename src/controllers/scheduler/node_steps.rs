@@ -51,7 +51,7 @@ pub(super) fn plan(
     let (ours, others) = (seen.cordoned_by_us.is_some(), seen.cordoned_by_others.as_deref());
     let is_held = ours || others.is_some();
     let is_opened = view.opened.contains(node.id.as_str());
-    let is_out = match node.administrative {
+    let is_out = match node.scheduling_state {
         _ if is_opened => false,
         SchedulingState::Cordoned | SchedulingState::Draining(_) => true,
         // An unhealthy node is cordoned immediately, because its drain may wait for a replacement
@@ -59,7 +59,7 @@ pub(super) fn plan(
         SchedulingState::Active => node.health.latched && fleet.mode_of(node) > Mode::Observe,
         SchedulingState::Terminated => false,
     };
-    let drain = node.administrative.unfinished_drain();
+    let drain = node.scheduling_state.unfinished_drain();
     let waits_for = match &draining {
         Some(one) if drain.is_some() && is_held => one.waits_for.clone(),
         _ if drain.is_some() || node.is_lost() => describe_work(&seen.work),
@@ -116,7 +116,7 @@ fn is_outdated(node: &Node, seen: &SchedulerNode) -> bool {
     let has_old_reason = reason.is_some_and(|reason| one_line(reason) != one_line(node.reason()));
     seen.ownership.has_outdated_cordon
         || (has_old_reason
-            && node.administrative.unfinished_drain().is_none_or(|drain| !drain.accepted))
+            && node.scheduling_state.unfinished_drain().is_none_or(|drain| !drain.accepted))
 }
 
 /// Plans the next drain step for a node that is already cordoned in the scheduler, so the snapshot
@@ -127,7 +127,7 @@ fn drain_step(
     seen: &SchedulerNode,
     Draining { observed, keeps_services, overdue, .. }: Draining,
 ) -> (Option<Call>, Option<Kind>) {
-    let unfinished = node.administrative.unfinished_drain();
+    let unfinished = node.scheduling_state.unfinished_drain();
     let step = conclude(fleet, node, &observed, "no work is left on the node")
         .filter(|_| !keeps_services || unfinished.is_none())
         .or_else(|| unfinished.filter(|drain| !drain.accepted).map(|_| accept(node)));

@@ -41,7 +41,7 @@ fn stops_machine(step: Step) -> bool {
 
 /// Returns whether the machine may stop once its node is free. An operator's drain promises that too.
 fn may_stop(fleet: &FleetState, node: &Node) -> bool {
-    let is_due = node.is_lost() || matches!(node.administrative, SchedulingState::Draining(_));
+    let is_due = node.is_lost() || matches!(node.scheduling_state, SchedulingState::Draining(_));
     let is_planned =
         node.operation().is_some_and(|one| one.plan.iter().copied().any(stops_machine));
     (is_due && is_planned)
@@ -120,7 +120,7 @@ impl SchedulerView {
             let is_live = members.iter().any(|one| one.is_live && found.names.contains(&one.name));
             let before = earlier.get(node.id.as_str()).map(|one| &one.verdict);
             let is_drained =
-                matches!(node.administrative, SchedulingState::Draining(one) if one.drained);
+                matches!(node.scheduling_state, SchedulingState::Draining(one) if one.drained);
             (is_live, !is_stopping(fleet, node), before != Some(&Verdict::Dispensable), !is_drained)
         });
         for (node, mut found) in asking {

@@ -139,7 +139,7 @@ impl Pass {
     fn reopened_drains(&self, fleet: &FleetState) -> Vec<Kind> {
         let now = LogTime::from_ms(self.leader.now_ms());
         let drained = fleet.inactive_nodes().filter(|node| {
-            matches!(node.administrative, SchedulingState::Draining(drain) if drain.drained)
+            matches!(node.scheduling_state, SchedulingState::Draining(drain) if drain.drained)
                 && fleet.notifier_of(node.pool.as_ref()) == Some(&self.spec)
         });
         let reopen = |node: &Arc<Node>| {
@@ -241,21 +241,22 @@ impl Pass {
             let (Some(node), Some(seen)) = (fleet.node(id), view.node(id)) else { continue };
             let mut evicted = before.remove(id).unwrap_or_default();
             let orders = planner.orders(node, seen, &mut evicted);
-            let draining = matches!(node.administrative, SchedulingState::Draining(_)).then(|| {
-                let observed = self.schedulers.observe(fleet, node, now);
-                let waits_for = match fleet.drain_scope(node) {
-                    RepairScope::Node => observed.occupancy.work(),
-                    part => {
-                        self.schedulers.observe_within(fleet, node, &part, now).occupancy.work()
+            let draining =
+                matches!(node.scheduling_state, SchedulingState::Draining(_)).then(|| {
+                    let observed = self.schedulers.observe(fleet, node, now);
+                    let waits_for = match fleet.drain_scope(node) {
+                        RepairScope::Node => observed.occupancy.work(),
+                        part => {
+                            self.schedulers.observe_within(fleet, node, &part, now).occupancy.work()
+                        }
+                    };
+                    Draining {
+                        observed,
+                        waits_for,
+                        keeps_services: orders.spared.services && !seen.used_by_services.is_empty(),
+                        overdue: orders.overdue.clone(),
                     }
-                };
-                Draining {
-                    observed,
-                    waits_for,
-                    keeps_services: orders.spared.services && !seen.used_by_services.is_empty(),
-                    overdue: orders.overdue.clone(),
-                }
-            });
+                });
             let evicted = if orders.has_deadline { evicted } else { Evicted::default() };
             let mut plan = plan(fleet, node, seen, view, draining);
             notices.extend(self.memory.notices.of_node(
@@ -365,7 +366,7 @@ impl Pass {
         let mut before = std::mem::take(&mut self.memory.unknown);
         let mut steps = Vec::new();
         for node in fleet.inactive_nodes().filter(is_unknown) {
-            let SchedulingState::Draining(drain) = node.administrative else { continue };
+            let SchedulingState::Draining(drain) = node.scheduling_state else { continue };
             let id = node.id.as_str();
             let since = before.remove(id).unwrap_or(now);
             self.memory.unknown.insert(id.to_owned(), since);
@@ -412,7 +413,7 @@ fn note_refusal(
         (_, false) => return None,
     };
     let node = fleet.node(&record.node_id).filter(|_| is_eviction)?;
-    matches!(node.administrative, SchedulingState::Draining(drain) if !drain.accepted)
+    matches!(node.scheduling_state, SchedulingState::Draining(drain) if !drain.accepted)
         .then(|| accept(node))
 }
 

@@ -92,7 +92,7 @@ impl SchedulerProblems {
 }
 
 fn is_cordoned(node: &Node) -> bool {
-    node.administrative != navarch_fleet::SchedulingState::Active
+    node.scheduling_state != navarch_fleet::SchedulingState::Active
 }
 
 /// Returns the problem of a node whose cordon or uncordon a workload system has not accepted.

@@ -121,7 +121,7 @@ async fn machine_that_does_not_join_the_workload_scheduler_in_time_counts_as_a_f
         let (kind, message) = world.failure();
         assert!(kind == FailureKind::NotJoined && message.starts_with(reason), "{message}");
         assert_eq!(
-            (world.pool().failed_launches(), world.fleet.fleet().given_up_gpus().count()),
+            (world.pool().failed_launches(), world.fleet.fleet().quarantined_gpus().count()),
             (1, 0)
         );
     }
@@ -225,7 +225,7 @@ async fn previously_working_node_that_slurm_drains_is_marked_faulty_once_it_is_i
     world.reject(None);
     world.run(20).await;
     assert_eq!(
-        (faults(&world), world.fleet.node("m-i1").administrative.to_string()),
+        (faults(&world), world.fleet.node("m-i1").scheduling_state.to_string()),
         (0, "active".to_owned())
     );
 }

@@ -72,7 +72,7 @@ fn covers(fleet: &FleetState, spare: &Node, failed: &Node) -> bool {
 }
 
 fn is_usable(fleet: &FleetState, node: &Node) -> bool {
-    node.administrative == SchedulingState::Active
+    node.scheduling_state == SchedulingState::Active
         && fleet.mode_of(node) == Mode::Repair
         && !node.is_lost()
 }

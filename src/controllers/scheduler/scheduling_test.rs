@@ -86,7 +86,7 @@ impl Fixture {
     }
 
     pub(super) fn state(&self, node_id: &str) -> String {
-        self.fleet.node(node_id).administrative.to_string()
+        self.fleet.node(node_id).scheduling_state.to_string()
     }
 
     pub(super) fn scheduler_status(&self, node_id: &str) -> (String, String) {

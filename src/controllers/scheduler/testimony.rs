@@ -61,7 +61,7 @@ fn of_listed(
 ) -> Testimony {
     let id = node.id.as_str();
     let is_open = seen.cordoned_by_us.is_none() && seen.cordoned_by_others.is_none();
-    let must_close = matches!(node.administrative, SchedulingState::Draining(_))
+    let must_close = matches!(node.scheduling_state, SchedulingState::Draining(_))
         || (is_acted_on(fleet, node) && seen.is_responding);
     let mut work: Vec<&Work> = seen.work.iter().collect();
     if *scope != RepairScope::Node {

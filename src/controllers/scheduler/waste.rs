@@ -73,7 +73,7 @@ pub(super) async fn find_short_jobs(
 ) {
     let Some(waste) = backoffs.waste.filter(|waste| waste.count > 0) else { return };
     let leaving: Vec<&String> = nodes_since(fleet, pool, waste.first_ms)
-        .filter(|node| matches!(node.administrative, SchedulingState::Draining(_)))
+        .filter(|node| matches!(node.scheduling_state, SchedulingState::Draining(_)))
         .filter_map(|node| Some(&view.node(node.id.as_str())?.name))
         .collect();
     if !leaving.is_empty()

@@ -125,7 +125,7 @@ impl Fixture {
     fn answer_as_webhook(&self) {
         let now = LogTime::from_ms(self.world.now_ms());
         for node in self.world.fleet().inactive_nodes() {
-            let SchedulingState::Draining(drain) = node.administrative else { continue };
+            let SchedulingState::Draining(drain) = node.scheduling_state else { continue };
             let job = JobRecord { id: "a job".to_owned(), ..JobRecord::default() };
             let is_free = drain.drained || !self.world.fleet().has_system_witness(node);
             let occupancy = if is_free { Occupancy::Free } else { Occupancy::Busy(vec![job]) };
@@ -364,7 +364,7 @@ impl Fixture {
 
     /// Returns the seconds until the deadline of a node's drain.
     pub(crate) fn deadline(&self, node: &str) -> Option<u64> {
-        let SchedulingState::Draining(drain) = self.world.node(node).administrative else {
+        let SchedulingState::Draining(drain) = self.world.node(node).scheduling_state else {
             panic!("{node} is not draining: {:?}", self.info(node));
         };
         drain.deadline.map(|at| (at.as_ms() - self.world.now_ms()) / 1_000)
@@ -375,7 +375,7 @@ impl Fixture {
     }
 
     pub(crate) fn quarantined(&self) -> Vec<String> {
-        self.world.fleet().given_up_gpus().map(|(uuid, _)| uuid.to_owned()).collect()
+        self.world.fleet().quarantined_gpus().map(|(uuid, _)| uuid.to_owned()).collect()
     }
 
     pub(crate) fn alerts(&self) -> Vec<String> {

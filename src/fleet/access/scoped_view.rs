@@ -37,7 +37,7 @@ impl FleetState {
 
     /// The pool of the machine that a quarantined GPU was in.
     pub(crate) fn pool_of_gpu(&self, uuid: &str) -> Option<&PoolName> {
-        let quarantine = self.given_up_gpus.get(uuid)?;
+        let quarantine = self.quarantined_gpus.get(uuid)?;
         let instance = || Some(&self.instances.get(&quarantine.gpu.instance_id)?.pool);
         quarantine.pool.as_ref().or_else(instance)
     }
@@ -87,9 +87,9 @@ impl FleetState {
         self.copy_problems(scope, &mut within);
         self.copy_acknowledgments(scope, &mut within);
         within.backoffs = self.backoffs_caused_by(&within);
-        for (uuid, quarantine) in &self.given_up_gpus {
+        for (uuid, quarantine) in &self.quarantined_gpus {
             if self.pool_of_gpu(uuid).is_some_and(|pool| scope.has(pool.as_str())) {
-                within.given_up_gpus.insert(Arc::clone(uuid), quarantine.clone());
+                within.quarantined_gpus.insert(Arc::clone(uuid), quarantine.clone());
             }
         }
         for (key, breaker) in &self.breakers {
@@ -99,9 +99,9 @@ impl FleetState {
                 within.breakers.insert(key.clone(), Arc::new(redacted(breaker)));
             }
         }
-        for (key, remark) in &self.rule_remarks {
-            if within.nodes.get(&remark.node_id).is_some() {
-                within.rule_remarks.insert(key.clone(), remark.clone());
+        for (key, notice) in &self.rule_notices {
+            if within.nodes.get(&notice.node_id).is_some() {
+                within.rule_notices.insert(key.clone(), notice.clone());
             }
         }
         within

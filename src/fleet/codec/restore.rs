@@ -102,8 +102,9 @@ impl FleetState {
             Item::GivenUpGpu(record) => self.restore_quarantine(&record)?,
             Item::NodeHistory(record) => self.restore_history(&record)?,
             Item::RuleRemark(record) => {
-                let (key, remark) = health::codec::from_remark(&record, &mut self.texts)?;
-                self.rule_remarks.insert(key, remark);
+                let (key, notice) =
+                    health::codec::from_rule_notice_record(&record, &mut self.texts)?;
+                self.rule_notices.insert(key, notice);
             }
             Item::Token(record) => self.restore_token(&record)?,
             Item::GpuRecord(record) => self.restore_gpu_record(&record)?,
@@ -174,8 +175,8 @@ impl FleetState {
         &mut self,
         record: &navarch_proto::fleet::GivenUpGpu,
     ) -> Result<(), RecordError> {
-        let (uuid, quarantine) = health::codec::from_given_up_gpu(record, &mut self.texts)?;
-        self.given_up_gpus.insert(uuid, quarantine);
+        let (uuid, quarantine) = health::codec::from_quarantine_record(record, &mut self.texts)?;
+        self.quarantined_gpus.insert(uuid, quarantine);
         Ok(())
     }
 

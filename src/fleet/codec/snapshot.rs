@@ -52,8 +52,8 @@ impl FleetState {
         for (key, backoff) in &self.backoffs {
             items.write(Item::Backoff(provider::codec::to_backoff(key, *backoff)))?;
         }
-        for (uuid, quarantine) in &self.given_up_gpus {
-            items.write(Item::GivenUpGpu(health::codec::to_given_up_gpu(uuid, quarantine)))?;
+        for (uuid, quarantine) in &self.quarantined_gpus {
+            items.write(Item::GivenUpGpu(health::codec::to_quarantine_record(uuid, quarantine)))?;
         }
         for (key, record) in &self.breakers {
             items.write(Item::Breaker(breaker::codec::to_record(key, record)))?;
@@ -61,8 +61,8 @@ impl FleetState {
         for (node, history) in self.histories.iter() {
             items.write(Item::NodeHistory(health::codec::to_history(node, history)))?;
         }
-        for (key, remark) in &self.rule_remarks {
-            items.write(Item::RuleRemark(health::codec::to_remark(key, remark)))?;
+        for (key, notice) in &self.rule_notices {
+            items.write(Item::RuleRemark(health::codec::to_rule_notice_record(key, notice)))?;
         }
         for (gpu, record) in self.gpu_records.iter() {
             items.write(Item::GpuRecord(health::codec::to_gpu_record(gpu, record)))?;

@@ -84,17 +84,20 @@ pub(crate) fn from_gpu_record(
     Ok((Arc::from(record.gpu.as_str()), GpuRecord::new(incidents?)))
 }
 
-pub(crate) fn to_remark(key: &RuleNoticeKey, remark: &RuleNotice) -> fleet::RuleRemarkRecord {
+pub(crate) fn to_rule_notice_record(
+    key: &RuleNoticeKey,
+    notice: &RuleNotice,
+) -> fleet::RuleRemarkRecord {
     fleet::RuleRemarkRecord {
         kind: key.kind.into(),
         rule: key.rule.to_string(),
-        node_id: remark.node_id.to_string(),
-        at_ms: remark.at.as_ms(),
-        text: remark.text.to_string(),
+        node_id: notice.node_id.to_string(),
+        at_ms: notice.at.as_ms(),
+        text: notice.text.to_string(),
     }
 }
 
-pub(crate) fn from_remark(
+pub(crate) fn from_rule_notice_record(
     record: &fleet::RuleRemarkRecord,
     texts: &mut SharedTexts,
 ) -> Result<(RuleNoticeKey, RuleNotice), RecordError> {
@@ -114,7 +117,7 @@ pub(crate) fn from_remark(
     Ok((key, RuleNotice { at: LogTime::from_ms(record.at_ms), node_id, text }))
 }
 
-pub(crate) fn to_given_up_gpu(uuid: &str, quarantine: &Quarantine) -> fleet::GivenUpGpu {
+pub(crate) fn to_quarantine_record(uuid: &str, quarantine: &Quarantine) -> fleet::GivenUpGpu {
     let Quarantine { gpu, pool } = quarantine;
     fleet::GivenUpGpu {
         uuid: uuid.to_owned(),
@@ -126,7 +129,7 @@ pub(crate) fn to_given_up_gpu(uuid: &str, quarantine: &Quarantine) -> fleet::Giv
     }
 }
 
-pub(crate) fn from_given_up_gpu(
+pub(crate) fn from_quarantine_record(
     record: &fleet::GivenUpGpu,
     texts: &mut SharedTexts,
 ) -> Result<(Arc<str>, Quarantine), RecordError> {

@@ -11,7 +11,7 @@ use super::{
     quarantined_gpu::QuarantinedGpu,
     rule_notice::{RuleNotice, RuleNoticeKey},
 };
-use crate::{limits::RETAIN_RULE_REMARKS_MS, node::model::Node, state::FleetState, time::LogTime};
+use crate::{limits::RETAIN_RULE_NOTICES_MS, node::model::Node, state::FleetState, time::LogTime};
 
 impl FleetState {
     /// Returns the non-terminated nodes with an active unhealthy verdict that involves `rule`. An
@@ -45,25 +45,25 @@ impl FleetState {
     }
 
     /// Returns whether this health rule error or dry-run match was already logged recently.
-    pub fn has_rule_remark(&self, key: &RuleNoticeKey, now: LogTime) -> bool {
-        let made = self.rule_remarks.get(key);
-        made.is_some_and(|remark| remark.at.plus_ms(RETAIN_RULE_REMARKS_MS) > now)
+    pub fn has_rule_notice(&self, key: &RuleNoticeKey, now: LogTime) -> bool {
+        let made = self.rule_notices.get(key);
+        made.is_some_and(|notice| notice.at.plus_ms(RETAIN_RULE_NOTICES_MS) > now)
     }
 
     /// Returns the errors and dry-run matches of health rules from roughly the last hour.
-    pub fn rule_remarks(&self) -> impl Iterator<Item = (&RuleNoticeKey, &RuleNotice)> {
-        self.rule_remarks.iter()
+    pub fn rule_notices(&self) -> impl Iterator<Item = (&RuleNoticeKey, &RuleNotice)> {
+        self.rule_notices.iter()
     }
 
     /// Returns the currently quarantined GPUs, sorted by UUID.
-    pub fn given_up_gpus(&self) -> impl Iterator<Item = (&str, &QuarantinedGpu)> {
-        let known = self.given_up_gpus.iter().map(|(uuid, known)| (&**uuid, &known.gpu));
+    pub fn quarantined_gpus(&self) -> impl Iterator<Item = (&str, &QuarantinedGpu)> {
+        let known = self.quarantined_gpus.iter().map(|(uuid, known)| (&**uuid, &known.gpu));
         known.filter(|(_, gpu)| gpu.until > self.log_time)
     }
 
     /// Returns a GPU's quarantine record, if the quarantine is active.
-    pub fn given_up_gpu(&self, uuid: &str) -> Option<&QuarantinedGpu> {
-        let known = self.given_up_gpus.get(uuid).map(|known| &known.gpu);
+    pub fn quarantined_gpu(&self, uuid: &str) -> Option<&QuarantinedGpu> {
+        let known = self.quarantined_gpus.get(uuid).map(|known| &known.gpu);
         known.filter(|gpu| gpu.until > self.log_time)
     }
 

@@ -121,7 +121,7 @@ impl FleetState {
             // A GPU stays quarantined after its node's record is deleted.
             self.incidents.scope.is_all()
                 || self.node(&one.node_id).is_some_and(|node| one.at >= node.pool_since)
-                || self.given_up_gpu(gpu).is_some_and(|known| known.at == Some(one.at))
+                || self.quarantined_gpu(gpu).is_some_and(|known| known.at == Some(one.at))
         };
         let mut history: Vec<_> = own.iter().filter(is_visible).cloned().collect();
         let is_new = |new: &GpuIncident| {

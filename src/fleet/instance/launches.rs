@@ -11,7 +11,7 @@ use super::{
     state::InstanceState,
 };
 use crate::{
-    limits::LEAST_REPURCHASES,
+    limits::LEAST_RELAUNCHES,
     pool::model::Pool,
     replay::feature::Feature,
     state::FleetState,
@@ -96,17 +96,17 @@ impl FleetState {
             return u32::MAX;
         };
         let growth = self.wanted_size(pool).saturating_sub(pool.grown_to);
-        growth.saturating_add(self.repurchases_left(spec, now))
+        growth.saturating_add(self.relaunches_left(spec, now))
     }
 
     /// Returns how many more instances a pool may launch to replace lost ones within its hourly
     /// limit.
-    pub fn repurchases_left(&self, spec: &PoolSpec, now: LogTime) -> u32 {
+    pub fn relaunches_left(&self, spec: &PoolSpec, now: LogTime) -> u32 {
         let Some(pool) = self.pool(&spec.name) else {
             return u32::MAX;
         };
-        let used = u32::try_from(pool.repurchases(now)).unwrap_or(u32::MAX);
-        repurchases_per_hour(spec, pool).saturating_sub(used)
+        let used = u32::try_from(pool.relaunches(now)).unwrap_or(u32::MAX);
+        relaunches_per_hour(spec, pool).saturating_sub(used)
     }
 
     /// Returns whether the instance is running and its node is not lost, has no active unhealthy
@@ -120,16 +120,16 @@ impl FleetState {
 }
 
 /// Returns how many instances the pool may launch per hour to replace lost ones.
-pub(crate) fn repurchases_per_hour(spec: &PoolSpec, pool: &Pool) -> u32 {
+pub(crate) fn relaunches_per_hour(spec: &PoolSpec, pool: &Pool) -> u32 {
     match spec.max_repurchases_per_hour {
-        0 => pool.target.max(LEAST_REPURCHASES),
+        0 => pool.target.max(LEAST_RELAUNCHES),
         limit => limit,
     }
 }
 
 impl Pool {
     /// Counts the replacement launches of the last hour.
-    pub fn repurchases(&self, now: LogTime) -> usize {
-        self.repurchased_at.iter().filter(|at| at.plus_ms(HOUR_MS) > now).count()
+    pub fn relaunches(&self, now: LogTime) -> usize {
+        self.relaunched_at.iter().filter(|at| at.plus_ms(HOUR_MS) > now).count()
     }
 }

@@ -33,7 +33,7 @@ fn to_administrative(state: SchedulingState) -> (fleet::Administrative, Drain) {
 }
 
 pub(crate) fn to_record(node: &Node) -> NodeRecord {
-    let (administrative, drain) = to_administrative(node.administrative);
+    let (scheduling_state, drain) = to_administrative(node.scheduling_state);
     let loss = match &node.liveness {
         Liveness::Lost(loss) => Some(loss),
         Liveness::Beating => None,
@@ -61,8 +61,8 @@ pub(crate) fn to_record(node: &Node) -> NodeRecord {
         instance_id: text_of(node.instance_id.as_ref()),
         secret_hash: hash_bytes(node.secret.as_deref()),
         next_secret_hash: hash_bytes(node.next_secret.as_deref()),
-        administrative: administrative.into(),
-        administrative_reason: node.administrative_reason.to_string(),
+        administrative: scheduling_state.into(),
+        administrative_reason: node.scheduling_reason.to_string(),
         awaits_preflight: node.awaits_preflight,
         machine_facts: node.machine_facts.to_string(),
         coverage: node.coverage.to_string(),
@@ -124,8 +124,8 @@ pub(crate) fn from_record(
         earlier_reports: from_earlier(&record.earlier_reports),
         secret: secret(record, &record.secret_hash)?,
         next_secret: secret(record, &record.next_secret_hash)?,
-        administrative: administrative(record)?,
-        administrative_reason: stored(&record.administrative_reason, ANY_LENGTH),
+        scheduling_state: scheduling_state(record)?,
+        scheduling_reason: stored(&record.administrative_reason, ANY_LENGTH),
         awaits_preflight: record.awaits_preflight,
         machine_facts: texts.share(&record.machine_facts),
         coverage: texts.share(&record.coverage),
@@ -236,7 +236,7 @@ fn from_finding(record: &fleet::HealthFinding) -> HealthFinding {
     }
 }
 
-fn administrative(record: &NodeRecord) -> Result<SchedulingState, RecordError> {
+fn scheduling_state(record: &NodeRecord) -> Result<SchedulingState, RecordError> {
     Ok(match known("administrative", record.administrative)? {
         fleet::Administrative::Active => SchedulingState::Active,
         fleet::Administrative::Cordoned => SchedulingState::Cordoned,

@@ -81,9 +81,9 @@ pub struct Node {
     /// The BLAKE3 hash of the agent's next secret, which is also accepted.
     pub next_secret: Option<Arc<[u8; 32]>>,
     /// The cordon and drain state.
-    pub administrative: SchedulingState,
+    pub scheduling_state: SchedulingState,
     /// The reason for the cordon and drain state.
-    pub administrative_reason: Arc<str>,
+    pub scheduling_reason: Arc<str>,
     /// Whether the node is cordoned until its preflight check passes. Any operator decision clears
     /// this.
     pub awaits_preflight: bool,
@@ -104,7 +104,7 @@ pub struct Node {
     /// Whether the node is sending heartbeats.
     pub liveness: Liveness,
     /// The node's reported problems, cordons and current operation. From feature level 2 on,
-    /// `administrative` and `health` are derived from them.
+    /// `scheduling_state` and `health` are derived from them.
     pub(crate) lifecycle: Option<Arc<Lifecycle>>,
     /// The node's switch path and NVLink domain. See [`Node::location`].
     pub(crate) location: Option<Arc<NodeLocation>>,
@@ -121,7 +121,7 @@ impl Node {
     /// Returns the node's API status. The first status that applies is used, in this order:
     /// terminated, draining, unhealthy (which includes lost nodes), cordoned, active.
     pub fn status(&self) -> NodeStatus {
-        match self.administrative {
+        match self.scheduling_state {
             SchedulingState::Terminated => NodeStatus::Terminated,
             SchedulingState::Draining(_) => NodeStatus::Draining,
             SchedulingState::Cordoned | SchedulingState::Active
@@ -149,7 +149,7 @@ impl Node {
 
     /// Returns whether the node's machine is terminated.
     pub fn is_gone(&self) -> bool {
-        self.administrative == SchedulingState::Terminated
+        self.scheduling_state == SchedulingState::Terminated
     }
 
     /// Returns whether the node has an active unhealthy verdict and is not terminated.
@@ -170,7 +170,7 @@ impl Node {
         match (self.status(), &self.liveness) {
             (NodeStatus::Unhealthy, Liveness::Lost(loss)) if !self.health.latched => &loss.reason,
             (NodeStatus::Unhealthy, _) => &self.health.reason,
-            _ => &self.administrative_reason,
+            _ => &self.scheduling_reason,
         }
     }
 

@@ -74,7 +74,7 @@ impl NodeState {
 impl Node {
     /// Returns the node's state. Its record does not show whether it `is_silent`.
     pub fn state(&self, is_silent: bool) -> NodeState {
-        match self.administrative {
+        match self.scheduling_state {
             SchedulingState::Terminated => NodeState::Terminated,
             _ if self.health.latched => NodeState::Unhealthy,
             _ if self.is_lost() => NodeState::Lost,

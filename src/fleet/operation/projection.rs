@@ -24,7 +24,7 @@ pub const DRAIN_LIMIT_MS: u64 = 3_600_000;
 
 /// A node's scheduling state and health, as computed from its lifecycle record.
 pub(crate) struct Projection {
-    pub(crate) administrative: SchedulingState,
+    pub(crate) scheduling_state: SchedulingState,
     /// The reason for the scheduling state, or `None` to keep the current one.
     pub(crate) reason: Option<Arc<str>>,
     pub(crate) health: Health,
@@ -33,9 +33,9 @@ pub(crate) struct Projection {
 impl Projection {
     /// Returns whether the node's stored fields already match these derived values.
     pub(crate) fn is_current(&self, node: &Node) -> bool {
-        self.administrative == node.administrative
+        self.scheduling_state == node.scheduling_state
             && self.health == node.health
-            && self.reason.as_ref().is_none_or(|reason| *reason == node.administrative_reason)
+            && self.reason.as_ref().is_none_or(|reason| *reason == node.scheduling_reason)
     }
 }
 
@@ -48,17 +48,16 @@ impl FleetState {
 
     pub(crate) fn project(&self, node: &Node, now: LogTime) -> Projection {
         if self.is_leaving(node) {
-            let (administrative, health) = (node.administrative, node.health.clone());
-            return Projection { administrative, reason: None, health };
+            let (scheduling_state, health) = (node.scheduling_state, node.health.clone());
+            return Projection { scheduling_state, reason: None, health };
         }
         let health = self.health_of(node, now);
         let operation = node.operation().filter(|operation| operation.holds_node());
-        let (administrative, reason) = match (self.drain_of(node, now), node.operator_hold()) {
+        let (scheduling_state, reason) = match (self.drain_of(node, now), node.operator_hold()) {
             _ if self.mode_of(node) == Mode::Observe => (SchedulingState::Active, None),
             // A finished drain keeps its stored reason, which also records how the drain ended.
             (Some((drain, reason)), _) => {
-                let is_extended =
-                    drain.drained && node.administrative_reason.starts_with(&**reason);
+                let is_extended = drain.drained && node.scheduling_reason.starts_with(&**reason);
                 (SchedulingState::Draining(drain), (!is_extended).then_some(reason))
             }
             (None, Some(hold)) => (SchedulingState::Cordoned, Some(&hold.reason)),
@@ -72,7 +71,7 @@ impl FleetState {
                 }
             }
         };
-        Projection { administrative, reason: reason.cloned(), health }
+        Projection { scheduling_state, reason: reason.cloned(), health }
     }
 
     /// Merges the drains that an operator and an operation requested. The earlier deadline applies.
@@ -84,7 +83,7 @@ impl FleetState {
             hold.and_then(|hold| hold.drain?.deadline),
             operation.and_then(|operation| self.drain_deadline(node, operation, now)),
         ];
-        let progress = match node.administrative {
+        let progress = match node.scheduling_state {
             SchedulingState::Draining(drain) => drain,
             _ => Drain::default(),
         };

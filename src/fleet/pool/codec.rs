@@ -47,7 +47,7 @@ pub(crate) fn to_record(pool: &Pool) -> PoolState {
         replaced_ms: pool.replaced_at.iter().map(|at| at.as_ms()).collect(),
         launch_failures: pool.launch_failures.iter().map(to_failures).collect(),
         grown_to: pool.grown_to,
-        repurchased_ms: pool.repurchased_at.iter().map(|at| at.as_ms()).collect(),
+        repurchased_ms: pool.relaunched_at.iter().map(|at| at.as_ms()).collect(),
     }
 }
 
@@ -86,7 +86,7 @@ pub(crate) fn from_record(record: &PoolState) -> Result<Pool, RecordError> {
             .map(from_failures)
             .collect::<Result<_, _>>()?,
         grown_to: record.grown_to,
-        repurchased_at: record.repurchased_ms.iter().copied().map(LogTime::from_ms).collect(),
+        relaunched_at: record.repurchased_ms.iter().copied().map(LogTime::from_ms).collect(),
     })
 }
 

@@ -59,7 +59,7 @@ pub struct Pool {
     /// this size count against its hourly limit on replacing lost machines.
     pub grown_to: u32,
     /// The times of the last hour's launches that replaced lost machines, oldest first.
-    pub repurchased_at: Vec<LogTime>,
+    pub relaunched_at: Vec<LogTime>,
     /// Cost and usage totals of the pool's spares, or `None` if it never had one.
     pub spare_totals: Option<SpareTotals>,
     /// The machines that the pool collects for multi-node jobs. Not recorded below feature level 3.

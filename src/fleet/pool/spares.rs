@@ -25,7 +25,7 @@ impl Node {
     /// Returns whether the node is a spare, or was one until its current drain. Such a node has no
     /// jobs.
     pub(crate) fn is_idle_as_spare(&self) -> bool {
-        let drains = matches!(self.administrative, SchedulingState::Draining(_));
+        let drains = matches!(self.scheduling_state, SchedulingState::Draining(_));
         self.spare_since.is_some() || (drains && self.spare_before_drain)
     }
 }

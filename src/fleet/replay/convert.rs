@@ -73,9 +73,9 @@ fn is_request(finding: &HealthFinding) -> bool {
 /// Returns the cause of a drain that a controller started for a healthy node. Earlier levels record
 /// that only in the drain's reason.
 fn removal(node: &Node) -> Option<Cause> {
-    let SchedulingState::Draining(_) = node.administrative else { return None };
+    let SchedulingState::Draining(_) = node.scheduling_state else { return None };
     let (reason, pool) =
-        (&node.administrative_reason, node.pool.as_ref().map_or("", |pool| pool.as_str()));
+        (&node.scheduling_reason, node.pool.as_ref().map_or("", |pool| pool.as_str()));
     let of_pool = |text| reason.starts_with(&format!("pool {pool} {text}"));
     if of_pool("is above its target") || of_pool("is being removed") {
         return Some(Cause::ScaleDown);
@@ -88,7 +88,7 @@ fn removal(node: &Node) -> Option<Cause> {
 /// Migrates the node's health verdicts, operator cordon and last restart to its lifecycle record.
 fn convert_records(state: &mut FleetState, context: &Context<'_>, node: &Node) {
     let now = context.now;
-    let has_begun = matches!(node.administrative, SchedulingState::Draining(drain) if drain.for_verdict)
+    let has_begun = matches!(node.scheduling_state, SchedulingState::Draining(drain) if drain.for_verdict)
         || state.instance_of(node).is_some_and(|instance| instance.is_being_replaced());
     let reports = node.health.unhealthy_reports.max(if has_begun {
         state.reports_to_confirm(node)
@@ -127,8 +127,8 @@ fn convert_records(state: &mut FleetState, context: &Context<'_>, node: &Node) {
 }
 
 fn operator_hold(node: &Node, now: LogTime) -> Option<OperatorHold> {
-    let hold = OperatorHold::cordon("operator", &node.administrative_reason, now);
-    match node.administrative {
+    let hold = OperatorHold::cordon("operator", &node.scheduling_reason, now);
+    match node.scheduling_state {
         SchedulingState::Cordoned if !node.awaits_preflight && node.spare_since.is_none() => {
             Some(hold)
         }
@@ -178,7 +178,7 @@ fn convert_operation(state: &mut FleetState, context: &mut Context<'_>, before: 
     let request = findings.iter().rfind(|one| is_request(one));
     let command =
         last_command(state, before, request.map(|one| one.at).or(before.health.latched_at));
-    let reason = before.administrative_reason.to_string();
+    let reason = before.scheduling_reason.to_string();
     let need = match (request, &command, removal(before)) {
         (Some(request), _, _) => {
             let action =
@@ -201,7 +201,7 @@ fn convert_operation(state: &mut FleetState, context: &mut Context<'_>, before: 
     let may_drain = need.cause != Cause::Interruption
         || node.is_interruption_near(&state.settings, context.now);
     operations::create(state, context, &node, need);
-    if let SchedulingState::Draining(drain) = before.administrative
+    if let SchedulingState::Draining(drain) = before.scheduling_state
         && may_drain
         && (drain.for_verdict || command.is_some() || removal(before).is_some())
     {

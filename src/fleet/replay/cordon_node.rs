@@ -27,12 +27,12 @@ pub(super) fn apply(
     context: &mut Context<'_>,
 ) -> Result<Accepted, Refusal> {
     let node = shared::node(state, &proposal.node_id)?;
-    let next = match node.administrative {
+    let next = match node.scheduling_state {
         // From feature level 1 on, cordoning a draining node cancels the drain.
         SchedulingState::Draining(_) if state.supports(Feature::CordonEndsDrain) => {
             SchedulingState::Cordoned
         }
-        _ => scheduling::next_administrative(&node, SchedulingStep::Cordon, state.level())?,
+        _ => scheduling::next_scheduling_state(&node, SchedulingStep::Cordon, state.level())?,
     };
     let command = command_records::completed_command(
         state,
@@ -43,7 +43,7 @@ pub(super) fn apply(
         proposal.parameters,
     )?;
     let reason = proposal.reason.as_str();
-    scheduling::set_administrative(state, context, &node, next, reason, EventKind::NodeCordoned);
+    scheduling::set_scheduling_state(state, context, &node, next, reason, EventKind::NodeCordoned);
     let accepted = shared::accepted_node(state, node.id.as_str());
     Ok(command_records::record_completed(state, command, accepted))
 }
@@ -57,12 +57,12 @@ pub(crate) fn for_preflight(
 ) {
     if !state.supports(Feature::Repairs)
         || name.is_empty()
-        || node.administrative != SchedulingState::Active
+        || node.scheduling_state != SchedulingState::Active
     {
         return;
     }
     let reason = wording!(state.level(), awaiting_preflight(name));
-    scheduling::set_administrative(
+    scheduling::set_scheduling_state(
         state,
         context,
         node,

@@ -35,7 +35,7 @@ pub(super) fn apply(
             node.id
         )));
     }
-    let mut next = scheduling::next_administrative(
+    let mut next = scheduling::next_scheduling_state(
         &node,
         SchedulingStep::Drain { deadline, for_verdict },
         state.level(),
@@ -55,7 +55,7 @@ pub(super) fn apply(
         proposal.parameters,
     )?;
     let reason = proposal.reason.as_str();
-    scheduling::set_administrative(state, context, &node, next, reason, EventKind::NodeDraining);
+    scheduling::set_scheduling_state(state, context, &node, next, reason, EventKind::NodeDraining);
     if node.spare_before_drain != node.is_idle_as_spare() {
         state
             .nodes
@@ -74,7 +74,14 @@ pub(crate) fn refuse(
     next: SchedulingState,
 ) {
     let reason = proposal.reason.as_str();
-    scheduling::set_administrative(state, context, node, next, reason, EventKind::NodeDrainRefused);
+    scheduling::set_scheduling_state(
+        state,
+        context,
+        node,
+        next,
+        reason,
+        EventKind::NodeDrainRefused,
+    );
     if node.is_idle_as_spare() {
         spares::reserve_if_surplus(state, context, node.id.as_str());
     }

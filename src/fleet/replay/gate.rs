@@ -10,7 +10,7 @@ use crate::{
 
 /// Returns whether the node's drain has finished or reached its deadline.
 pub(crate) fn is_drained(node: &Node) -> bool {
-    matches!(node.administrative, SchedulingState::Draining(one) if one.drained)
+    matches!(node.scheduling_state, SchedulingState::Draining(one) if one.drained)
 }
 
 /// Returns whether a step that ends work has to wait for the jobs of a reachable node.
@@ -25,7 +25,7 @@ pub(crate) fn waits_for_work(
         // waits while the scheduler reports jobs on the node.
         Cause::ScaleDown | Cause::Preflight | Cause::NotJoined => witness == Witness::Busy,
         Cause::Planned | Cause::Fault | Cause::Operator => {
-            let is_overdue = matches!(node.administrative,
+            let is_overdue = matches!(node.scheduling_state,
                 SchedulingState::Draining(drain) if drain.is_overdue(now));
             witness == Witness::Busy && !is_overdue && !operation.has_acted()
         }

@@ -38,9 +38,9 @@ pub(super) fn apply(
         true => SchedulingStep::Restore,
         false => SchedulingStep::Uncordon,
     };
-    let next = match scheduling::next_administrative(&node, step, state.level()) {
+    let next = match scheduling::next_scheduling_state(&node, step, state.level()) {
         Ok(next) => next,
-        Err(_) if clears && node.administrative == SchedulingState::Active => {
+        Err(_) if clears && node.scheduling_state == SchedulingState::Active => {
             SchedulingState::Active
         }
         Err(refusal) => return Err(refusal),
@@ -69,13 +69,13 @@ fn uncordon(
     state: &mut FleetState,
     context: &mut Context<'_>,
     node: &Node,
-    administrative: SchedulingState,
+    scheduling_state: SchedulingState,
     reason: &str,
     clears: bool,
 ) {
     state.nodes.update(node.id.as_str(), |record| {
-        record.administrative = administrative;
-        record.administrative_reason = stored(reason, MAX_REASON_BYTES);
+        record.scheduling_state = scheduling_state;
+        record.scheduling_reason = stored(reason, MAX_REASON_BYTES);
         record.awaits_preflight = false;
         if clears {
             record.health = Health::cleared();
@@ -86,7 +86,7 @@ fn uncordon(
     }
     let mut event = Event::new(EventKind::NodeUncordoned, Subject::Node(node.id.as_str()))
         .reason(reason)
-        .change("administrative", node.administrative, administrative);
+        .change("administrative", node.scheduling_state, scheduling_state);
     if clears {
         event = event
             .change("health", verdict_word(node.health.verdict), "unknown")

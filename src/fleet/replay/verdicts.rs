@@ -120,23 +120,23 @@ pub(crate) fn clear(
     let health = node.health.cleared_of(&proposal.rule);
     let next = match health.latched {
         // Another rule still marks the node unhealthy, so the node's drain continues.
-        true => node.administrative,
+        true => node.scheduling_state,
         // `CancelDrain` cancels only a drain that an unhealthy verdict started.
         false => {
-            node.administrative.next(SchedulingStep::CancelDrain).unwrap_or(node.administrative)
+            node.scheduling_state.next(SchedulingStep::CancelDrain).unwrap_or(node.scheduling_state)
         }
     };
     state.nodes.update(node.id.as_str(), |record| {
         record.health = health.clone();
-        if record.administrative != next {
-            record.administrative = next;
-            record.administrative_reason = stored(reason, MAX_REASON_BYTES);
+        if record.scheduling_state != next {
+            record.scheduling_state = next;
+            record.scheduling_reason = stored(reason, MAX_REASON_BYTES);
         }
     });
     if !health.latched {
         commands::cancel_repairs(state, context, node.id.as_str());
     }
-    let kind = match node.administrative {
+    let kind = match node.scheduling_state {
         // This event notifies the workload system that the node accepts work again.
         SchedulingState::Draining(_) if next == SchedulingState::Active => {
             EventKind::NodeUncordoned
@@ -145,7 +145,7 @@ pub(crate) fn clear(
     };
     let event = Event::new(kind, Subject::Node(node.id.as_str()))
         .reason(reason)
-        .change("administrative", node.administrative, next)
+        .change("administrative", node.scheduling_state, next)
         .change("health", verdict_word(node.health.verdict), verdict_word(health.verdict))
         .change("latched", node.health.latched, health.latched)
         .change("rule", &node.health.rule, &health.rule)

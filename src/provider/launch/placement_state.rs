@@ -119,19 +119,13 @@ impl PlacementState {
         }
         if instance.is_live() {
             let (provider, reservation) = (instance.provider.as_str(), &instance.reservation);
-            self.add_purchase(provider, &instance.instance_type, reservation, instance.created_at);
+            self.add_launch(provider, &instance.instance_type, reservation, instance.created_at);
         } else if instance.provider_ref.is_some() {
             self.last_end = instance.state_since.max(self.last_end);
         }
     }
 
-    fn add_purchase(
-        &mut self,
-        provider: &str,
-        instance_type: &str,
-        reservation: &str,
-        at: LogTime,
-    ) {
+    fn add_launch(&mut self, provider: &str, instance_type: &str, reservation: &str, at: LogTime) {
         if !is_spot(instance_type) {
             *self.on_demand.entry(provider.to_owned()).or_default() += 1;
         }
@@ -205,7 +199,7 @@ impl PlacementState {
     pub fn ordered(&mut self, place: &Place<'_>) {
         self.count += 1;
         let PoolProvider { name, reservation, .. } = place.entry;
-        self.add_purchase(name, &place.instance_type, reservation, self.now);
+        self.add_launch(name, &place.instance_type, reservation, self.now);
         self.zones.entry(place.zone.as_str().into()).or_default().machines += 1;
         if self.is_single_zone && self.home.is_none() {
             let (region, zone) = (place.region.clone(), place.zone.clone());

@@ -40,7 +40,7 @@ pub fn in_service(node: &Node) -> bool {
 
 /// Returns whether a node may run work. A lost node may, because jobs can outlive its agent.
 fn may_run_work(node: &Node) -> bool {
-    match node.administrative {
+    match node.scheduling_state {
         SchedulingState::Active | SchedulingState::Cordoned => node.spare_since.is_none(),
         SchedulingState::Draining(_) | SchedulingState::Terminated => false,
     }

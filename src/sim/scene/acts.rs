@@ -89,7 +89,7 @@ impl Scene {
     }
 
     async fn cordon(&self, choice: &Choice) -> Result<String, String> {
-        let ids = self.choose(choice, |node| node.administrative == SchedulingState::Active);
+        let ids = self.choose(choice, |node| node.scheduling_state == SchedulingState::Active);
         let cordon = |node_id| {
             let reason = REASON.to_owned();
             Kind::CordonNode(CordonNode { node_id, reason, ..CordonNode::default() })
@@ -107,7 +107,7 @@ impl Scene {
 
     async fn uncordon(&self, choice: &Choice, keep_verdict: bool) -> Result<String, String> {
         let ids = self.choose(choice, |node| {
-            let is_out = node.administrative != SchedulingState::Active || node.health.latched;
+            let is_out = node.scheduling_state != SchedulingState::Active || node.health.latched;
             !node.is_gone() && if keep_verdict { node.operator_hold().is_some() } else { is_out }
         });
         let uncordon = |node_id| {
@@ -193,7 +193,7 @@ pub(crate) fn draw(rng: &SharedRng, mut candidates: Vec<String>, choice: &Choice
 
 /// Returns whether the node is active or cordoned, and not lost.
 fn is_in_service(node: &Node) -> bool {
-    let at_work = match node.administrative {
+    let at_work = match node.scheduling_state {
         SchedulingState::Active | SchedulingState::Cordoned => true,
         SchedulingState::Draining(_) | SchedulingState::Terminated => false,
     };

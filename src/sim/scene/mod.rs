@@ -143,7 +143,7 @@ impl Scene {
         }
         let parts = self.replica.controller_parts(providers.with_chance(rng), notifiers, metrics);
         let parts = LeaderParts {
-            ledger: self.replica.store.clone(),
+            store: self.replica.store.clone(),
             liveness: Arc::clone(&self.replica.liveness),
             controllers: Arc::new(move || navarch_controllers::all(&parts)),
             reports: Reports::default(),

@@ -276,6 +276,6 @@ impl Jobs {
 
 /// Returns whether a job needs another machine in place of an inactive node.
 fn must_leave(node: &Node, is_running: bool) -> bool {
-    let is_draining = matches!(node.administrative, SchedulingState::Draining(_));
+    let is_draining = matches!(node.scheduling_state, SchedulingState::Draining(_));
     node.health.latched || node.is_lost() || node.is_gone() || (is_draining && !is_running)
 }

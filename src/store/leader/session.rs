@@ -34,7 +34,7 @@ pub type ControllerSet = Arc<dyn Fn() -> Vec<Box<dyn Controller>> + Send + Sync>
 /// The dependencies of a [`Leader`].
 pub struct LeaderParts {
     /// The store for the replicated log and fleet state.
-    pub ledger: FleetStore,
+    pub store: FleetStore,
     /// The last heartbeat time of each node. Reset when a leader session opens.
     pub liveness: Arc<Liveness>,
     /// The controllers to run.
@@ -74,7 +74,7 @@ impl Leader {
             };
             match leader {
                 Some(leader) => self.serve(&leader, term, &stop).await,
-                None => self.parts.ledger.set_leadership_state(LeadershipState::Following),
+                None => self.parts.store.set_leadership_state(LeadershipState::Following),
             }
         }
     }
@@ -82,14 +82,14 @@ impl Leader {
     /// Waits until this replica is elected and returns the term, or `None` if the replica has shut
     /// down. Does not wait for quorum confirmation, so that session setup can overlap with it.
     async fn wait_until_elected(&self) -> Option<u64> {
-        let mut leadership = self.parts.ledger.consensus().leadership();
+        let mut leadership = self.parts.store.consensus().leadership();
         let wait_until_elected = leadership.wait_for(Leadership::is_elected).await;
         wait_until_elected.ok().map(|leadership| leadership.term)
     }
 
     /// Waits until a quorum has confirmed this replica as the leader.
     async fn confirmed(&self) {
-        let mut leadership = self.parts.ledger.consensus().leadership();
+        let mut leadership = self.parts.store.consensus().leadership();
         // An error means that the replica has shut down, which the next operation reports.
         let _ = leadership.wait_for(|leadership| leadership.local).await;
     }
@@ -97,14 +97,14 @@ impl Leader {
     /// Waits until this replica is no longer the elected leader of `term`, confirmed or not, or has
     /// shut down.
     async fn wait_until_deposed(&self, term: u64) {
-        let mut leadership = self.parts.ledger.consensus().leadership();
+        let mut leadership = self.parts.store.consensus().leadership();
         let _ = leadership.wait_for(|now| !now.is_elected() || now.term != term).await;
     }
 
     /// Waits until this replica is no longer the confirmed leader of `term`, or has shut down.
     /// Comparing terms detects another leader whose term began and ended between two checks.
     async fn lost(&self, term: u64) {
-        let mut leadership = self.parts.ledger.consensus().leadership();
+        let mut leadership = self.parts.store.consensus().leadership();
         // An error means that the replica has shut down, which also ends its leadership.
         let _ = leadership.wait_for(|now| !now.local || now.term != term).await;
     }
@@ -112,7 +112,7 @@ impl Leader {
     /// Waits until a newer session replaces `session`. Checking the term is not enough, because one
     /// term can have two consecutive leaders.
     async fn superseded(&self, session: u64) {
-        let mut views = self.parts.ledger.paced_views(POLL_INTERVAL);
+        let mut views = self.parts.store.paced_views(POLL_INTERVAL);
         let is_current = |view: View| view.fleet.session().id.0 == session;
         let mut lasts = is_current(views.newest());
         while lasts {
@@ -139,7 +139,7 @@ impl Leader {
         }
         // The controllers are cancelled first, so that none starts a side effect after this point.
         leader.end();
-        self.parts.ledger.set_leadership_state(LeadershipState::Following);
+        self.parts.store.set_leadership_state(LeadershipState::Following);
         runner.join().await;
         self.parts.reports.clear();
         tracing::info!(session, "leader session ended");
@@ -149,7 +149,7 @@ impl Leader {
     /// this replica has applied the entry, the replica has applied every write acknowledged by
     /// earlier leaders.
     async fn open(&self) -> Option<LeaderSession> {
-        let store = &self.parts.ledger;
+        let store = &self.parts.store;
         store.set_leadership_state(LeadershipState::Opening);
         let mut prefetched_ms = self.prefetch_wall_clock().await;
         for attempt in 1..=OPEN_ATTEMPTS {
@@ -169,9 +169,9 @@ impl Leader {
     /// Reads the wall-clock time of a majority of replicas while waiting for a quorum to confirm
     /// leadership. Returns `None` if the read failed or the value is too old to use.
     async fn prefetch_wall_clock(&self) -> Option<u64> {
-        let clock = self.parts.ledger.clock();
+        let clock = self.parts.store.clock();
         let begun = clock.now();
-        let clock_read = self.parts.ledger.consensus().majority_wall_clock(begun + OPEN_TIMEOUT);
+        let clock_read = self.parts.store.consensus().majority_wall_clock(begun + OPEN_TIMEOUT);
         let (prefetched_ms, ()) = futures::join!(clock_read, self.confirmed());
         prefetched_ms.ok().filter(|_| clock.now().since(begun) <= MAX_CLOCK_AGE)
     }
@@ -183,7 +183,7 @@ impl Leader {
         prefetched_ms: Option<u64>,
         timeout: Duration,
     ) -> Result<LeaderSession, ProposeError> {
-        let store = &self.parts.ledger;
+        let store = &self.parts.store;
         let deadline = store.clock().now() + timeout;
         let wall_clock_ms = match prefetched_ms {
             Some(prefetched_ms) => prefetched_ms,

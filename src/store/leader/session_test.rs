@@ -59,7 +59,7 @@ impl Fixture {
             let (liveness, reports) = (Arc::<Liveness>::default(), Reports::default());
             let noted = Arc::clone(&passes);
             let parts = LeaderParts {
-                ledger: store.clone(),
+                store: store.clone(),
                 liveness: Arc::clone(&liveness),
                 controllers: Arc::new(move || {
                     let passes = Arc::clone(&noted);

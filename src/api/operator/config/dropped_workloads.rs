@@ -136,7 +136,7 @@ fn is_unsettled(
 
 /// Returns whether a drain waits for the node's jobs, or is going to.
 fn is_at_risk(fleet: &FleetState, node: &Node) -> bool {
-    node.administrative.unfinished_drain().is_some()
+    node.scheduling_state.unfinished_drain().is_some()
         || node.operation().is_some_and(|operation| !operation.has_acted())
         || fleet.rollouts().any(|rollout| rollout.is_open() && rollout.claims(node.id.as_str()))
 }

@@ -33,7 +33,7 @@ pub(crate) fn cordon_changes(fleet: &FleetState, next: &FleetState) -> Vec<Strin
     let is_out = |node: &Node| {
         !node.is_gone()
             && (node.health.latched
-                || node.administrative != navarch_fleet::SchedulingState::Active)
+                || node.scheduling_state != navarch_fleet::SchedulingState::Active)
     };
     for node in fleet.inactive_nodes().filter(|node| is_out(node)) {
         match (is_observed(fleet, node), is_observed(next, node)) {

@@ -96,7 +96,7 @@ impl Facts<'_> {
 
     /// Returns when the jobs on a stopped GPU are evicted, if that is still to come.
     fn dead_jobs_leave_at(&self) -> Option<LogTime> {
-        self.node.administrative.unfinished_drain()?;
+        self.node.scheduling_state.unfinished_drain()?;
         let permission = dead_work_permission(&mut self.fleet.gate(self.now), self.node)?;
         Some(permission.deadline()).filter(|at| self.now < *at)
     }
@@ -171,7 +171,9 @@ impl Facts<'_> {
         let (has_operation, has_conditions) =
             (node.operation().is_some(), !node.conditions().is_empty());
         match one.topic.as_str() {
-            "administrative" => node.administrative.unfinished_drain().is_some() && !has_operation,
+            "administrative" => {
+                node.scheduling_state.unfinished_drain().is_some() && !has_operation
+            }
             "health" => {
                 !has_conditions
                     && (node.health.latched || node.health.verdict != HealthStatus::Healthy)

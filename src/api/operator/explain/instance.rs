@@ -48,7 +48,7 @@ pub(super) fn explain(
         findings.push(finding("unanswered", timeout));
     }
     if let Some(node) = fleet.node_of_instance(instance.id.as_str()) {
-        findings.push(finding("node", format!("{}, {}", node.id, node.administrative)));
+        findings.push(finding("node", format!("{}, {}", node.id, node.scheduling_state)));
     }
     if let Some(old) = &instance.replaces {
         findings.push(finding("takes the place of", old.as_str()));

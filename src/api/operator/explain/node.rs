@@ -26,7 +26,7 @@ pub(crate) fn explain(
     let node = fleet.node(id).ok_or_else(|| unknown_node(id))?;
     let is_overdue = heartbeats.is_overdue(fleet, node, now);
     let state = fleet.node_state(node, is_overdue);
-    let status = match node.administrative {
+    let status = match node.scheduling_state {
         drain @ SchedulingState::Draining(_) if state.is_failed() => match state {
             // As in the list of nodes, missing heartbeats matter more than the drain.
             NodeState::Unhealthy if node.is_lost() => format!("{state} (lost)"),
@@ -39,7 +39,7 @@ pub(crate) fn explain(
     };
     let why = why(fleet, node, is_overdue, now);
     let mut findings = vec![
-        finding("administrative", administrative(node, now)),
+        finding("administrative", scheduling_state(node, now)),
         finding("health", health(node)),
         finding("liveness", liveness(fleet, node, is_overdue, now)),
     ];
@@ -83,7 +83,7 @@ fn scheduler(node: &Node) -> Option<Finding> {
 fn dead_jobs(fleet: &FleetState, node: &Node, now: LogTime) -> Option<Finding> {
     let deadline = dead_work_permission(&mut fleet.gate(now), node)?.deadline();
     let is_drained =
-        matches!(node.administrative, SchedulingState::Draining(drain) if drain.drained);
+        matches!(node.scheduling_state, SchedulingState::Draining(drain) if drain.drained);
     let mut text = format!(
         "the fault has stopped a GPU, so a job on that GPU has a deadline of its own, {} \
          (`fatal_deadline`)",
@@ -135,12 +135,12 @@ fn word(name: &str, prefix: &str) -> String {
     name.trim_prefix(prefix).to_lowercase()
 }
 
-fn administrative(node: &Node, now: LogTime) -> String {
-    let reason = match &*node.administrative_reason {
+fn scheduling_state(node: &Node, now: LogTime) -> String {
+    let reason = match &*node.scheduling_reason {
         "" => String::new(),
         reason => format!(": {reason}"),
     };
-    let more = match node.administrative {
+    let more = match node.scheduling_state {
         SchedulingState::Draining(drain) if drain.drained => String::new(),
         SchedulingState::Draining(drain) => drain.deadline.map_or_else(String::new, |deadline| {
             format!(", not drained yet, the {}", super::lines::deadline(deadline, now))
@@ -149,7 +149,7 @@ fn administrative(node: &Node, now: LogTime) -> String {
             String::new()
         }
     };
-    format!("{}{more}{reason}", node.administrative)
+    format!("{}{more}{reason}", node.scheduling_state)
 }
 
 fn health(node: &Node) -> String {

@@ -16,7 +16,7 @@ pub(crate) async fn forgive_gpu(
     let fleet = call.api.store.view().fleet;
     // A missing quarantine record is not an error here, because an earlier attempt of this call may
     // have released the GPU already.
-    let gpu = fleet.given_up_gpu(&request.uuid).map(|gpu| info(&request.uuid, gpu));
+    let gpu = fleet.quarantined_gpu(&request.uuid).map(|gpu| info(&request.uuid, gpu));
     let forgive = ForgiveGpu { uuid: request.uuid, reason: request.reason };
     let committed = call.propose(Kind::ForgiveGpu(forgive), &author).await?;
     Ok(Answer { message: ForgiveGpuResponse { gpu }, index: committed.index })

@@ -14,7 +14,7 @@ pub(crate) async fn get_gpu_history(
     if gpu.is_empty() {
         return Err(Status::invalid_argument("gpu is empty; send a GPU's UUID"));
     }
-    let quarantined = fleet.given_up_gpu(gpu);
+    let quarantined = fleet.quarantined_gpu(gpu);
     let history = fleet.node_gpu_history(gpu).into_iter();
     let incidents: Vec<_> =
         history.map(|(gpu, one)| GpuIncident { gpu, ..one.to_message() }).collect();

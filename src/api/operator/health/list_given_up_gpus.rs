@@ -10,7 +10,7 @@ pub(crate) async fn list_given_up_gpus(
     _: ListGivenUpGpusRequest,
 ) -> Result<Answer<ListGivenUpGpusResponse>, Status> {
     let view = call.view().await?;
-    let gpus = view.fleet.given_up_gpus().map(|(uuid, gpu)| info(uuid, gpu)).collect();
+    let gpus = view.fleet.quarantined_gpus().map(|(uuid, gpu)| info(uuid, gpu)).collect();
     Ok(Answer { message: ListGivenUpGpusResponse { gpus }, index: view.index })
 }
 

@@ -107,7 +107,7 @@ pub(crate) fn recently_faulty(
 /// not notified of the drain.
 pub(crate) fn disruption(fleet: &FleetState, node: &Node, now: LogTime) -> Option<String> {
     if let SchedulingState::Draining(Drain { deadline: Some(at), drained: false, .. }) =
-        node.administrative
+        node.scheduling_state
     {
         let is = if at <= now { "was" } else { "is" };
         return Some(format!("{}: the deadline of its drain {is} {}", node.id, relative(at, now)));

@@ -79,7 +79,7 @@ pub(crate) fn evidence(
         return Ok((Witness::Busy, seen.occupancy.jobs().to_vec()));
     }
     let is_drained = matches!(
-        node.administrative,
+        node.scheduling_state,
         SchedulingState::Draining(drain) if drain.drained || request.after_deadline
     );
     if !is_drained {

@@ -37,7 +37,7 @@ fn is_alerting(world: &TestFleet) -> bool {
 
 fn draining(world: &TestFleet) -> usize {
     run_operations(world);
-    world.fleet().nodes().filter(|node| node.administrative.to_string() == "draining").count()
+    world.fleet().nodes().filter(|node| node.scheduling_state.to_string() == "draining").count()
 }
 
 #[test]
@@ -87,7 +87,7 @@ async fn large_batch_of_orphans_that_send_heartbeats_is_drained_only_after_opera
     assert_eq!(held.release("released by ada").len(), 5);
     world.reconcile(&mut controller);
     assert_eq!((draining(&world), terminating(&world).len(), is_alerting(&world)), (5, 0, false));
-    assert!(world.node("o0").administrative_reason.ends_with("; released by ada"));
+    assert!(world.node("o0").scheduling_reason.ends_with("; released by ada"));
     (0..5).for_each(|number| finish_drain(&world, &format!("o{number}")));
     world.reconcile(&mut controller);
     assert_eq!(terminating(&world).len(), 5);

@@ -20,7 +20,7 @@ fn list_at_both(world: &TestFleet, machines: &[Machine]) {
 }
 
 fn state(world: &TestFleet, node_id: &str) -> String {
-    world.node(node_id).administrative.to_string()
+    world.node(node_id).scheduling_state.to_string()
 }
 
 #[tokio::test(flavor = "current_thread")]
@@ -113,7 +113,7 @@ async fn orphan_machine_with_a_registered_node_is_drained_before_termination() {
         sweep(&world, &mut controller, 30).await;
         run_operations(&world);
         let node = world.node("stray");
-        let SchedulingState::Draining(drain) = node.administrative else { panic!("{node:?}") };
+        let SchedulingState::Draining(drain) = node.scheduling_state else { panic!("{node:?}") };
         assert_eq!((drain.deadline, terminating(&world).len()), (None, 0));
         let summary = world.reconcile(&mut controller).summary;
         assert_eq!(

@@ -183,7 +183,7 @@ async fn instance_fails_when_provider_cannot_find_its_machine_and_heartbeats_sto
     sweep_with_heartbeats(&world, &mut controller, 1, others).await;
     assert_eq!(failed(&world), ["i3"], "its agent has been silent for 70 s");
     let node = world.fleet().node("m-i3").unwrap().clone();
-    assert_eq!(node.administrative, navarch_fleet::SchedulingState::Terminated);
+    assert_eq!(node.scheduling_state, navarch_fleet::SchedulingState::Terminated);
 }
 
 #[tokio::test(flavor = "current_thread")]

@@ -72,6 +72,6 @@ async fn scale_down_picks_another_node_after_the_workload_scheduler_refuses_a_dr
     let calls = world.workloads.take_calls();
     let why = "pool a is above its target";
     assert_eq!(calls[..2], [format!("drain m-i1: {why}"), format!("drain m-i2: {why}")]);
-    assert_eq!(world.node("m-i1").administrative.to_string(), "active");
-    assert_eq!(world.node("m-i2").administrative.to_string(), "draining");
+    assert_eq!(world.node("m-i1").scheduling_state.to_string(), "active");
+    assert_eq!(world.node("m-i2").scheduling_state.to_string(), "draining");
 }

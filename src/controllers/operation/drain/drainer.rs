@@ -168,7 +168,7 @@ impl Drainer {
 
 /// Returns whether the node has a drain. An operation may still depend on a finished one.
 fn is_followed(node: &Node) -> bool {
-    matches!(node.administrative, SchedulingState::Draining(_))
+    matches!(node.scheduling_state, SchedulingState::Draining(_))
 }
 
 /// Says why a node is free, if no workload system reports its work.
@@ -185,7 +185,7 @@ fn why_free(fleet: &FleetState, liveness: &Liveness, node: &Node) -> &'static st
 }
 
 fn is_finished(node: &Node) -> bool {
-    node.administrative.unfinished_drain().is_none()
+    node.scheduling_state.unfinished_drain().is_none()
 }
 
 /// Returns the work that the workload system describes with `message`.
@@ -195,7 +195,7 @@ fn busy(message: &str) -> Occupancy {
 }
 
 fn is_accepted(node: &Node) -> bool {
-    node.administrative.unfinished_drain().is_none_or(|drain| drain.accepted)
+    node.scheduling_state.unfinished_drain().is_none_or(|drain| drain.accepted)
 }
 
 /// Returns a proposal that records what a node's drain is waiting for, if that has changed.
@@ -233,7 +233,7 @@ async fn call(
     }
     let notice = Notice {
         node_id: node.id.as_str().to_owned(),
-        reason: node.administrative_reason.to_string(),
+        reason: node.scheduling_reason.to_string(),
         at_ms: leader.now_ms(),
     };
     notifier.drain(&notice).await.map(|()| Answer::Accepted)

@@ -39,11 +39,11 @@ fn finished(world: &TestFleet) -> Option<String> {
 
 fn state(world: &TestFleet) -> (String, bool, String) {
     let node = world.node("m-i1");
-    let accepted = match node.administrative {
+    let accepted = match node.scheduling_state {
         SchedulingState::Draining(drain) => drain.accepted,
         SchedulingState::Active | SchedulingState::Cordoned | SchedulingState::Terminated => false,
     };
-    (node.administrative.to_string(), accepted, node.administrative_reason.to_string())
+    (node.scheduling_state.to_string(), accepted, node.scheduling_reason.to_string())
 }
 
 #[tokio::test(flavor = "current_thread")]
@@ -55,7 +55,7 @@ async fn drain_finishes_immediately_when_no_workload_scheduler_is_configured() {
         "maintenance; no workload system is configured, so the drain has nothing to wait for";
     assert_eq!(finished(&world).as_deref(), Some(reason));
     assert_eq!(world.reconcile(&mut world.drainer()).steps, 1);
-    assert_eq!(world.node("m-i1").administrative.to_string(), "drained");
+    assert_eq!(world.node("m-i1").scheduling_state.to_string(), "drained");
     assert_eq!(finished(&world), None, "once");
     assert_eq!(world.workloads.take_calls(), [""; 0]);
 }

@@ -11,7 +11,7 @@ pub(crate) fn conclude(
     seen: &Observed,
     why_free: &str,
 ) -> Option<Kind> {
-    let SchedulingState::Draining(drain) = node.administrative else { return None };
+    let SchedulingState::Draining(drain) = node.scheduling_state else { return None };
     match (&seen.occupancy, drain.drained) {
         (Occupancy::Free, false) => Some(finish(node, why_free)),
         // Navarch's own checks use the GPUs.
@@ -40,7 +40,7 @@ pub(crate) fn gave_up(occupancy: &Occupancy) -> String {
 
 pub(crate) fn finish(node: &Node, why: &str) -> Kind {
     // The original reason for the drain is kept as a prefix.
-    let reason = match &*node.administrative_reason {
+    let reason = match &*node.scheduling_reason {
         "" => why.to_owned(),
         cause => format!("{cause}; {why}"),
     };

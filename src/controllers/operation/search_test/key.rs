@@ -23,8 +23,8 @@ impl State {
         self.observed().occupancy.name().hash(hasher);
         (self.fleet.is_paused("a"), node.is_lost(), node.operator_hold().is_some()).hash(hasher);
         let is_drained =
-            matches!(node.administrative, SchedulingState::Draining(one) if one.drained);
-        (std::mem::discriminant(&node.administrative), is_drained).hash(hasher);
+            matches!(node.scheduling_state, SchedulingState::Draining(one) if one.drained);
+        (std::mem::discriminant(&node.scheduling_state), is_drained).hash(hasher);
         needs_refresh(&self.fleet, node, now).hash(hasher);
         for one in node.conditions() {
             (self.fleet.is_confirmed(node, one, now), one.tried.map(|one| one.name())).hash(hasher);

@@ -213,11 +213,11 @@ impl State {
             self.owes_record &= event.kind != "job-ended";
         }
         let node = self.node();
-        if node.faults().next().is_some() && node.administrative == SchedulingState::Active {
+        if node.faults().next().is_some() && node.scheduling_state == SchedulingState::Active {
             return Err("a faulty node is in service");
         }
         let (is_in_service, operation) =
-            (node.administrative == SchedulingState::Active, node.operation().map(|one| one.id));
+            (node.scheduling_state == SchedulingState::Active, node.operation().map(|one| one.id));
         self.counted[0] *= u64::from(!is_in_service);
         self.counted[2] *= u64::from(!is_in_service);
         self.counted[1] *= u64::from(operation == request);
@@ -424,7 +424,7 @@ impl State {
             return Ok(false);
         }
         let is_drained =
-            matches!(self.node().administrative, SchedulingState::Draining(one) if one.drained);
+            matches!(self.node().scheduling_state, SchedulingState::Draining(one) if one.drained);
         if is_drained && !self.observed().occupancy.jobs().is_empty() {
             return Err("a node with a reported job is drained");
         }

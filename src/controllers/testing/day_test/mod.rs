@@ -377,7 +377,7 @@ async fn check_digests(scene: &Scene) {
         scene.sleep(1).await;
         let fleet = scene.fleet();
         for node in fleet.nodes().filter(|node| !node.is_lost()) {
-            if node.administrative == navarch_fleet::SchedulingState::Terminated {
+            if node.scheduling_state == navarch_fleet::SchedulingState::Terminated {
                 continue;
             }
             let seen = fleet.last_seen(node.number).unwrap();

@@ -114,7 +114,7 @@ impl Scene {
                 observers: Observers::default(),
             };
             let parts = LeaderParts {
-                ledger: replica.store.clone(),
+                store: replica.store.clone(),
                 liveness,
                 controllers: Arc::new(move || crate::all(&parts)),
                 reports: replica.reports.clone(),

@@ -75,7 +75,7 @@ pub(crate) fn apply(
             state.policy_revision += 1;
             // The stored notices about health rules are cleared, because they refer to the previous
             // policy's rules.
-            state.rule_remarks.clear();
+            state.rule_notices.clear();
         }
         state.spec_revision += 1;
         state.settings = Arc::new(spec.settings.as_ref().map_or_else(default_settings, effective));
@@ -160,7 +160,7 @@ fn new_pool(spec: &PoolSpec) -> Result<Arc<Pool>, Refusal> {
         replaced_at: Vec::new(),
         launch_failures: Vec::new(),
         grown_to: 0,
-        repurchased_at: Vec::new(),
+        relaunched_at: Vec::new(),
     }))
 }
 

@@ -23,7 +23,7 @@ pub(crate) fn apply(
     if proposal.reason.is_empty() {
         return Err(Refusal::invalid(wording!(state.level(), empty_forgive_reason())));
     }
-    let Some(gpu) = state.given_up_gpu(uuid).cloned() else {
+    let Some(gpu) = state.quarantined_gpu(uuid).cloned() else {
         return Err(Refusal::not_found(wording!(state.level(), gpu_is_not_quarantined(uuid))));
     };
     // The pool is resolved here because the quarantine record is removed before the event is
@@ -35,7 +35,7 @@ pub(crate) fn apply(
         .change("instance_id", &gpu.instance_id, "")
         .change("until_ms", gpu.until.as_ms(), "");
     context.emit(event);
-    state.given_up_gpus.remove(uuid);
+    state.quarantined_gpus.remove(uuid);
     gpu_records::record_incident(
         state,
         context,

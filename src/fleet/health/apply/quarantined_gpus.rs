@@ -18,7 +18,7 @@ use crate::{
         model::Instance,
         state::{InstanceState, InstanceStep},
     },
-    limits::{MAX_GIVEN_UP_GPUS, MAX_REASON_BYTES, RETAIN_GIVEN_UP_GPUS_MS},
+    limits::{MAX_QUARANTINED_GPUS, MAX_REASON_BYTES, RETAIN_QUARANTINED_GPUS_MS},
     node::model::Node,
     operation::repair_action::RepairAction,
     replay::feature::Feature,
@@ -56,7 +56,7 @@ pub(crate) fn quarantine(
         instance_id: Arc::from(instance.id.as_str()),
         reason: stored(reason, MAX_REASON_BYTES),
         at: Some(context.now),
-        until: context.now.plus_ms(RETAIN_GIVEN_UP_GPUS_MS),
+        until: context.now.plus_ms(RETAIN_QUARANTINED_GPUS_MS),
     };
     let pool = state.supports(Feature::GpuRecords).then(|| instance.pool.clone());
     let Some(node_id) = &instance.node_id else { return };
@@ -72,9 +72,9 @@ pub(crate) fn quarantine(
             node_id.as_str(),
             reason,
         );
-        if state.given_up_gpus.len() < MAX_GIVEN_UP_GPUS {
+        if state.quarantined_gpus.len() < MAX_QUARANTINED_GPUS {
             let quarantine = Quarantine { gpu: gpu.clone(), pool: pool.clone() };
-            state.given_up_gpus.insert(Arc::from(uuid), quarantine);
+            state.quarantined_gpus.insert(Arc::from(uuid), quarantine);
         }
     }
 }
@@ -83,7 +83,7 @@ pub(crate) fn quarantine(
 /// that the same machine is not launched repeatedly.
 pub(crate) fn refuse(state: &mut FleetState, context: &mut Context<'_>, id: &str) {
     // No instance is marked as failed while a restored fleet awaits review (adopt mode).
-    if state.given_up_gpus.is_empty() || state.adoption.is_some() {
+    if state.quarantined_gpus.is_empty() || state.adoption.is_some() {
         return;
     }
     // An adopted machine may be running jobs, and failing its instance would kill them without a
@@ -124,7 +124,7 @@ pub(crate) fn refuse(state: &mut FleetState, context: &mut Context<'_>, id: &str
 /// Returns the UUID of a GPU of `node` that is in quarantine.
 pub(crate) fn quarantined(state: &FleetState, node: &Node, now: LogTime) -> Option<String> {
     let remembered = |uuid: &String| {
-        let known = state.given_up_gpus.get(uuid.as_str());
+        let known = state.quarantined_gpus.get(uuid.as_str());
         known.is_some_and(|known| known.gpu.until > now)
     };
     uuids(node).into_iter().find(remembered).filter(|uuid| !is_shared(state, &node.id, uuid))
@@ -139,14 +139,14 @@ fn is_shared(state: &FleetState, node: &NodeId, uuid: &str) -> bool {
 /// Removes expired quarantines and returns how many were removed.
 pub(crate) fn drop_expired(state: &mut FleetState, context: &Context<'_>, limit: usize) -> usize {
     let due: Vec<Arc<str>> = state
-        .given_up_gpus
+        .quarantined_gpus
         .iter()
         .filter(|(_, known)| known.gpu.until <= context.now)
         .take(limit)
         .map(|(uuid, _)| Arc::clone(uuid))
         .collect();
     for uuid in &due {
-        state.given_up_gpus.remove(uuid);
+        state.quarantined_gpus.remove(uuid);
     }
     due.len()
 }

@@ -80,7 +80,7 @@ pub(super) fn update(
 }
 
 fn add_drain_times(incident: &mut Incident, node: &Node, now: LogTime) {
-    let (is_cordoned, drain) = match node.administrative {
+    let (is_cordoned, drain) = match node.scheduling_state {
         SchedulingState::Draining(drain) => (true, Some(drain)),
         other => (other == SchedulingState::Cordoned, None),
     };

@@ -32,7 +32,7 @@ pub(crate) fn apply(
         Some(_) if proposal.by_operator => {
             return Err(Refusal::already_exists(format!("instance {id} exists already")));
         }
-        Some(_) => drop(record_purchase::apply(&purchase(proposal), state, context)?),
+        Some(_) => drop(record_purchase::apply(&launch(proposal), state, context)?),
         None => insert(&id, proposal, state, context)?,
     }
     let after = state.instances.get(id.as_str()).map(|known| known.revision);
@@ -44,7 +44,7 @@ pub(crate) fn apply(
     Ok(shared::accepted_instance(state, id.as_str()))
 }
 
-fn purchase(proposal: &AdoptMachine) -> RecordPurchase {
+fn launch(proposal: &AdoptMachine) -> RecordPurchase {
     RecordPurchase {
         instance_id: proposal.instance_id.clone(),
         provider_ref: proposal.provider_ref.clone(),

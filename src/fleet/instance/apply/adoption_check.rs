@@ -80,7 +80,7 @@ fn check_node(state: &FleetState, id: &str) -> Result<(), Refusal> {
             "node {id} is unhealthy, so the pool would replace its machine; repair it and run `navarch uncordon {id}` first"
         ));
     }
-    if matches!(node.administrative, SchedulingState::Draining(_)) {
+    if matches!(node.scheduling_state, SchedulingState::Draining(_)) {
         return refuse(format!("node {id} is draining; run `navarch uncordon {id}` first"));
     }
     match quarantined_gpus::quarantined(state, node, state.log_time()) {

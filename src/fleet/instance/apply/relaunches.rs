@@ -4,7 +4,7 @@
 use std::sync::Arc;
 
 use crate::{
-    instance::{launches::repurchases_per_hour, model::Instance},
+    instance::{launches::relaunches_per_hour, model::Instance},
     outcome::Refusal,
     pool::model::Pool,
     replay::feature::Feature,
@@ -23,10 +23,10 @@ pub(super) fn with_launch(state: &FleetState, pool: &Pool, now: LogTime) -> Resu
     }
     let limit = state
         .pool_spec(pool.name.as_str())
-        .map_or(u32::MAX, |spec| repurchases_per_hour(spec, pool));
+        .map_or(u32::MAX, |spec| relaunches_per_hour(spec, pool));
     let minimum = state.pool_spec(pool.name.as_str()).map_or(0, |spec| spec.min_nodes);
     let size = state.instances.counts(pool.name.as_str()).size();
-    let is_used_up = pool.repurchases(now) >= limit as usize && size >= minimum;
+    let is_used_up = pool.relaunches(now) >= limit as usize && size >= minimum;
     if pool.grown_to < state.wanted_size(pool) && (size >= pool.grown_to || is_used_up) {
         after.grown_to += 1;
         return Ok(after);
@@ -37,10 +37,10 @@ pub(super) fn with_launch(state: &FleetState, pool: &Pool, now: LogTime) -> Resu
             relaunch_limit_reached(&pool.name, limit)
         )));
     }
-    let an_hour = pool.repurchases(now);
-    let old = after.repurchased_at.len() - an_hour;
-    after.repurchased_at.drain(..old);
-    after.repurchased_at.push(now);
+    let an_hour = pool.relaunches(now);
+    let old = after.relaunched_at.len() - an_hour;
+    after.relaunched_at.drain(..old);
+    after.relaunched_at.push(now);
     Ok(after)
 }
 
@@ -66,8 +66,8 @@ pub(super) fn refund(state: &mut FleetState, order: &Instance) {
     }
     let Some(pool) = state.pools.get(order.pool.as_str()) else { return };
     let mut after = (**pool).clone();
-    match after.repurchased_at.iter().position(|at| *at == order.created_at) {
-        Some(index) => drop(after.repurchased_at.remove(index)),
+    match after.relaunched_at.iter().position(|at| *at == order.created_at) {
+        Some(index) => drop(after.relaunched_at.remove(index)),
         None => after.grown_to = after.grown_to.saturating_sub(1),
     }
     state.pools.insert(after.name.clone(), Arc::new(after));

@@ -61,9 +61,9 @@ pub(crate) fn apply(
         (record.failure, record.status_message) = (FailureKind::Unspecified, reason.clone());
     });
     // A machine with quarantined GPUs would be terminated when its agent registers again.
-    let own = state.given_up_gpus.iter().filter(|(_, one)| *one.gpu.instance_id == *id);
+    let own = state.quarantined_gpus.iter().filter(|(_, one)| *one.gpu.instance_id == *id);
     for uuid in own.map(|(uuid, _)| uuid.clone()).collect::<Vec<_>>() {
-        state.given_up_gpus.remove(&uuid);
+        state.quarantined_gpus.remove(&uuid);
     }
     let cause = node.operation().map(|operation| operation.cause);
     if matches!(cause, Some(Cause::Fault | Cause::Unreachable)) && instance.replaced_by.is_none() {

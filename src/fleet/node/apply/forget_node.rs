@@ -72,13 +72,13 @@ pub(crate) fn release_and_remove(
 ) {
     if let Some(node) = state.nodes.get(id)
         && state.supports(Feature::LastingHolds)
-        && matches!(node.administrative, SchedulingState::Cordoned | SchedulingState::Draining(_))
+        && matches!(node.scheduling_state, SchedulingState::Cordoned | SchedulingState::Draining(_))
         && !node.must_stay_out()
     {
         let event = Event::new(EventKind::NodeUncordoned, Subject::Node(id))
             .of_pool(node.pool.as_ref())
             .reason(reason)
-            .change("administrative", node.administrative, SchedulingState::Active);
+            .change("administrative", node.scheduling_state, SchedulingState::Active);
         context.emit(event);
     }
     remove(state, context, id, reason);

@@ -107,8 +107,8 @@ fn revived(state: &FleetState, request: &RegisterNodeRequest, node: Arc<Node>) -
         return node;
     }
     Arc::new(Node {
-        administrative: SchedulingState::Active,
-        administrative_reason: Arc::default(),
+        scheduling_state: SchedulingState::Active,
+        scheduling_reason: Arc::default(),
         awaits_preflight: false,
         machine_facts: Arc::default(),
         coverage: Arc::default(),
@@ -259,8 +259,8 @@ fn blank(id: NodeId, number: NodeNumber) -> Node {
         earlier_reports: RecentRequestIds::default(),
         secret: None,
         next_secret: None,
-        administrative: SchedulingState::Active,
-        administrative_reason: Arc::default(),
+        scheduling_state: SchedulingState::Active,
+        scheduling_reason: Arc::default(),
         awaits_preflight: false,
         machine_facts: Arc::default(),
         coverage: Arc::default(),
@@ -336,7 +336,7 @@ fn check_instance(
     {
         return Err(Refusal::precondition(format!(
             "node {id} is terminated ({}); forget it before its id is used again",
-            node.administrative_reason
+            node.scheduling_reason
         )));
     }
     Ok(())

@@ -14,38 +14,38 @@ use crate::{
 };
 
 /// Returns the node's scheduling state after `step`, or a rejection.
-pub(crate) fn next_administrative(
+pub(crate) fn next_scheduling_state(
     node: &Node,
     step: SchedulingStep,
     level: u32,
 ) -> Result<SchedulingState, Refusal> {
-    node.administrative.next(step).map_err(|why| {
+    node.scheduling_state.next(step).map_err(|why| {
         let why = why.text(level);
         Refusal::precondition(format!("node {} {why}", node.id))
     })
 }
 
 /// Sets a node's scheduling state and reason, and emits an event.
-pub(crate) fn set_administrative(
+pub(crate) fn set_scheduling_state(
     state: &mut FleetState,
     context: &mut Context<'_>,
     node: &Node,
-    administrative: SchedulingState,
+    scheduling_state: SchedulingState,
     reason: &str,
     kind: EventKind,
 ) {
     let reason = stored(reason, MAX_REASON_BYTES);
-    let is_same = node.administrative == administrative
+    let is_same = node.scheduling_state == scheduling_state
         && !node.awaits_preflight
         && node.spare_since.is_none();
-    if is_same && node.administrative_reason == reason {
+    if is_same && node.scheduling_reason == reason {
         return;
     }
     state.end_spare(node);
-    let keeps_preflight = state.has_operations() && administrative != SchedulingState::Terminated;
+    let keeps_preflight = state.has_operations() && scheduling_state != SchedulingState::Terminated;
     state.nodes.update(node.id.as_str(), |record| {
-        record.administrative = administrative;
-        record.administrative_reason = reason.clone();
+        record.scheduling_state = scheduling_state;
+        record.scheduling_reason = reason.clone();
         record.awaits_preflight &= keeps_preflight;
         // `waits_for` is cleared, because it lists the work that the node's previous drain was
         // waiting for.
@@ -53,8 +53,8 @@ pub(crate) fn set_administrative(
     });
     let event = Event::new(kind, Subject::Node(node.id.as_str())).reason(&reason).change(
         "administrative",
-        node.administrative,
-        administrative,
+        node.scheduling_state,
+        scheduling_state,
     );
     context.emit(with_status_change(event, state, node));
 }
@@ -79,8 +79,8 @@ pub(crate) fn terminate_node(
     if node.instance_id.as_ref() != Some(&instance.id) {
         return;
     }
-    if let Ok(next) = node.administrative.next(SchedulingStep::Terminate) {
-        set_administrative(state, context, &node, next, reason, EventKind::NodeTerminated);
+    if let Ok(next) = node.scheduling_state.next(SchedulingStep::Terminate) {
+        set_scheduling_state(state, context, &node, next, reason, EventKind::NodeTerminated);
         crate::scheduler::apply::jobs::record_ended(state, context, id.as_str());
     }
 }

@@ -16,9 +16,10 @@ pub(crate) fn apply(
 ) -> Result<Accepted, Refusal> {
     let node = shared::node(state, &proposal.node_id)?;
     shared::check_revision(&format!("node {}", node.id), proposal.node_revision, node.revision)?;
-    let next = scheduling::next_administrative(&node, SchedulingStep::AcceptDrain, state.level())?;
-    let reason = node.administrative_reason.clone();
-    scheduling::set_administrative(
+    let next =
+        scheduling::next_scheduling_state(&node, SchedulingStep::AcceptDrain, state.level())?;
+    let reason = node.scheduling_reason.clone();
+    scheduling::set_scheduling_state(
         state,
         context,
         &node,

@@ -19,9 +19,10 @@ pub(crate) fn apply(
 ) -> Result<Accepted, Refusal> {
     let node = shared::node(state, &proposal.node_id)?;
     shared::check_revision(&format!("node {}", node.id), proposal.node_revision, node.revision)?;
-    let next = scheduling::next_administrative(&node, SchedulingStep::FinishDrain, state.level())?;
+    let next =
+        scheduling::next_scheduling_state(&node, SchedulingStep::FinishDrain, state.level())?;
     let reason = proposal.reason.as_str();
-    scheduling::set_administrative(state, context, &node, next, reason, EventKind::NodeDrained);
+    scheduling::set_scheduling_state(state, context, &node, next, reason, EventKind::NodeDrained);
     if state.supports(Feature::Occupancy) {
         stale_drains::drop_deadline(state, node.id.as_str());
     }

@@ -44,7 +44,7 @@ pub(crate) fn cordon(
     context: &mut Context<'_>,
 ) -> Result<Accepted, Refusal> {
     let node = shared::node(state, &proposal.node_id)?;
-    scheduling::next_administrative(&node, SchedulingStep::Cordon, state.level())?;
+    scheduling::next_scheduling_state(&node, SchedulingStep::Cordon, state.level())?;
     state.check_not_observed(&node)?;
     let CordonNode { reason, command_id, parameters, until_ms, .. } = proposal;
     if let Some(hold) = node.operator_hold().filter(|hold| until_ms > 0 && hold.until.is_none()) {
@@ -78,7 +78,7 @@ pub(crate) fn drain(
     context: &mut Context<'_>,
 ) -> Result<Accepted, Refusal> {
     let node = shared::node(state, &proposal.node_id)?;
-    scheduling::next_administrative(&node, SchedulingStep::Cordon, state.level())?;
+    scheduling::next_scheduling_state(&node, SchedulingStep::Cordon, state.level())?;
     state.check_not_observed(&node)?;
     let DrainNode { reason, command_id, parameters, deadline_ms, .. } = proposal;
     let command = command_records::completed_command(
@@ -136,7 +136,7 @@ pub(crate) fn uncordon(
     let UncordonNode { reason, command_id, parameters, keep_verdict, .. } = proposal;
     let (id, now, settings) = (node.id.as_str(), context.now, state.settings.clone());
     // Uncordoning an already active node overrides cloud interruption notices that are not yet due.
-    let is_active = node.administrative == SchedulingState::Active;
+    let is_active = node.scheduling_state == SchedulingState::Active;
     let is_meant = |one: &Condition| {
         one.holds(&settings, now)
             || (is_active && one.class == ConditionClass::Interruption && !one.is_overridden(now))
@@ -172,7 +172,7 @@ fn check_uncordon(state: &FleetState, node: &Node, clears: bool) -> Result<(), R
         return Err(Refusal::precondition(wording!(state.level(), uncordon_of_spare(&node.id))));
     }
     if !clears {
-        scheduling::next_administrative(node, SchedulingStep::Uncordon, state.level())?;
+        scheduling::next_scheduling_state(node, SchedulingStep::Uncordon, state.level())?;
     }
     match state.instance_of(node).filter(|instance| !instance.is_live()) {
         Some(instance) => Err(Refusal::precondition(format!(

@@ -238,23 +238,23 @@ fn publish(state: &mut FleetState, context: &mut Context<'_>, before: &Node, not
     if projection.is_current(&node) {
         return;
     }
-    let Projection { administrative, reason, health } = projection;
-    let has_moved = discriminant(&administrative) != discriminant(&node.administrative);
-    let is_active = administrative == SchedulingState::Active;
+    let Projection { scheduling_state, reason, health } = projection;
+    let has_moved = discriminant(&scheduling_state) != discriminant(&node.scheduling_state);
+    let is_active = scheduling_state == SchedulingState::Active;
     let reason = reason.unwrap_or_else(|| match has_moved {
         true => stored(&note.reason, MAX_REASON_BYTES),
-        false => Arc::clone(&node.administrative_reason),
+        false => Arc::clone(&node.scheduling_reason),
     });
     state.nodes.update(id, |record| {
-        (record.administrative, record.health) = (administrative, health);
-        record.administrative_reason = Arc::clone(&reason);
+        (record.scheduling_state, record.health) = (scheduling_state, health);
+        record.scheduling_reason = Arc::clone(&reason);
         record.spare_before_drain &= !is_active;
         if has_moved {
             record.scheduler =
                 record.scheduler.take().and_then(|status| status.after_change(is_active));
         }
     });
-    let kind = note.kind.or(has_moved.then_some(match administrative {
+    let kind = note.kind.or(has_moved.then_some(match scheduling_state {
         SchedulingState::Active => EventKind::NodeUncordoned,
         SchedulingState::Draining(_) => EventKind::NodeDraining,
         SchedulingState::Cordoned | SchedulingState::Terminated => EventKind::NodeCordoned,
@@ -262,7 +262,7 @@ fn publish(state: &mut FleetState, context: &mut Context<'_>, before: &Node, not
     let explains = note.kind.is_some() && !note.reason.is_empty();
     emit_changes(state, context, &node, kind, if explains { &note.reason } else { &reason });
     // An idle, surplus node that returns to service becomes a spare before it can get jobs.
-    let was_drained = matches!(before.administrative, SchedulingState::Draining(drain) if drain.for_verdict && drain.drained);
+    let was_drained = matches!(before.scheduling_state, SchedulingState::Draining(drain) if drain.for_verdict && drain.drained);
     let was_restarted =
         |one: &Operation| one.has_done(Step::Restart) || one.has_done(Step::RepairHost);
     if is_active
@@ -300,8 +300,8 @@ fn emit_changes(
     let moved = |kind| {
         Event::new(kind, subject).reason(reason).change(
             "administrative",
-            before.administrative,
-            after.administrative,
+            before.scheduling_state,
+            after.scheduling_state,
         )
     };
     let last = match kind {

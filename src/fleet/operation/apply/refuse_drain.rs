@@ -19,7 +19,8 @@ pub(crate) fn apply(
 ) -> Result<Accepted, Refusal> {
     let node = shared::node(state, &proposal.node_id)?;
     shared::check_revision(&format!("node {}", node.id), proposal.node_revision, node.revision)?;
-    let next = scheduling::next_administrative(&node, SchedulingStep::RefuseDrain, state.level())?;
+    let next =
+        scheduling::next_scheduling_state(&node, SchedulingStep::RefuseDrain, state.level())?;
     match state.has_operations() {
         true => holds::refuse_drain(proposal, state, context, &node),
         false => replay::drain_node::refuse(proposal, state, context, &node, next),

@@ -46,13 +46,20 @@ pub(super) fn request(
 /// Reopens a finished drain, and returns whether it did. Level 2 does so only for a webhook. If the
 /// drain was accepted or an operation is past it, it is not resent: a refusal would withdraw it.
 fn reopen(state: &mut FleetState, context: &mut Context<'_>, node: &Node, reason: &str) -> bool {
-    let SchedulingState::Draining(mut drain) = node.administrative else { return false };
+    let SchedulingState::Draining(mut drain) = node.scheduling_state else { return false };
     let reopens = state.can_reopen_drain(node);
     if reopens {
         let has_witnesses = state.supports(Feature::Occupancy);
         drain.accepted |= node.operation().is_some_and(|one| one.has_done(Step::Drain));
         let next = SchedulingState::Draining(Drain { drained: false, ..drain });
-        scheduling::set_administrative(state, context, node, next, reason, EventKind::NodeDraining);
+        scheduling::set_scheduling_state(
+            state,
+            context,
+            node,
+            next,
+            reason,
+            EventKind::NodeDraining,
+        );
         edit(state, node.id.as_str(), |lifecycle| {
             let Some(hold) = &mut lifecycle.hold else { return };
             // A refusal of the new drain must not end the maintenance.
@@ -78,7 +85,7 @@ impl FleetState {
             }
             false => self.has_webhook(node),
         };
-        matches!(node.administrative, SchedulingState::Draining(drain) if drain.drained)
+        matches!(node.scheduling_state, SchedulingState::Draining(drain) if drain.drained)
             && can_be_asked
             && (!self.is_leaving(node) || node.terminates_if_free())
     }

@@ -30,7 +30,7 @@ pub(crate) fn apply(
     after.launch_failures.retain(|one| !is_over(one));
     let mut refusals = Vec::new();
     if served.is_none() {
-        after.repurchased_at.clear();
+        after.relaunched_at.clear();
         (after.shapes, after.demand) = (None, None);
         let had_groups = after.launch_groups.take().is_some();
         if std::mem::take(&mut after.backoffs) != Arc::default() || had_groups {
@@ -43,7 +43,7 @@ pub(crate) fn apply(
         let event = Event::new(EventKind::PoolRetried, Subject::Pool(pool.name.as_str()))
             .reason(&proposal.reason)
             .change("launch_failures", pool.failed_launches(), after.failed_launches())
-            .change("repurchases", pool.repurchased_at.len(), after.repurchased_at.len())
+            .change("repurchases", pool.relaunched_at.len(), after.relaunched_at.len())
             .change("refused_places", refusals.len(), 0);
         context.emit(event);
         for key in &refusals {

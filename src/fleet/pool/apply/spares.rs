@@ -48,7 +48,7 @@ pub(crate) fn reserve_if_surplus(
         return false;
     };
     let reason = format!("reserved as a spare of pool {}", pool.name);
-    scheduling::set_administrative(
+    scheduling::set_scheduling_state(
         state,
         context,
         &node,
@@ -100,7 +100,7 @@ pub(crate) fn activate(
         wording!(state.level(), spare_activated(&pool.name, target - vacancies, target))
     };
     lifecycle::interrupt_check(state, context, &node, &reason);
-    scheduling::set_administrative(
+    scheduling::set_scheduling_state(
         state,
         context,
         &node,

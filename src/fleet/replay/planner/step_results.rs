@@ -185,7 +185,7 @@ fn scheduler_verification(
 /// Returns the drain step's result, if any. A lost node's drain without a deadline is blocked
 /// after a while, so that it gets a substitute and an operator decides about its jobs.
 fn drain_result(node: &Node, operation: &Operation, now: LogTime) -> Option<Transition> {
-    let SchedulingState::Draining(drain) = node.administrative else { return None };
+    let SchedulingState::Draining(drain) = node.scheduling_state else { return None };
     let started_at = operation.started_at?;
     if drain.drained {
         return Some(Transition::Conclude(StepResult::Succeeded, String::new()));

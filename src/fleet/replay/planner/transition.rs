@@ -62,7 +62,7 @@ fn replanning(fleet: &FleetState, node: &Node, operation: &Operation, need: Need
     // The drain before a reset may have left work that the next repair disturbs.
     let is_wider = fleet.scope(node) != RepairScope::Node
         && need.goal != operation.goal
-        && node.administrative.unfinished_drain().is_some();
+        && node.scheduling_state.unfinished_drain().is_some();
     if operation.drain.is_some() && operation.has_done(Step::Drain) && !is_wider {
         plan.retain(|step| *step != Step::Drain);
     }

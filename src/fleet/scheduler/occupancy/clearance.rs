@@ -43,7 +43,7 @@ impl Node {
     /// Returns whether work has started since that decision, and has not been seen to end.
     #[doc(hidden)]
     pub fn delays_termination(&self) -> bool {
-        self.terminates_if_free() && self.administrative.unfinished_drain().is_some()
+        self.terminates_if_free() && self.scheduling_state.unfinished_drain().is_some()
     }
 
     /// Returns whether the node's drain waits for jobs. A finished drain continues if work appears
@@ -54,7 +54,7 @@ impl Node {
             Some(step) if step.ends_work() => one.started_at.is_none() || self.delays_termination(),
             _ => false,
         };
-        self.administrative.unfinished_drain().is_some()
+        self.scheduling_state.unfinished_drain().is_some()
             && self.operation().is_none_or(is_kept_waiting)
     }
 

@@ -89,7 +89,7 @@ impl Node {
     /// Returns the deadline of an operator's drain, until that drain has found the node free.
     #[doc(hidden)]
     pub fn operator_deadline(&self) -> Option<LogTime> {
-        self.administrative.unfinished_drain()?;
+        self.scheduling_state.unfinished_drain()?;
         self.operator_hold()?.drain?.deadline
     }
 }

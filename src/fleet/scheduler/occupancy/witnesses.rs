@@ -232,7 +232,7 @@ impl FleetState {
     #[doc(hidden)]
     pub fn asks_agent(&self, node: &Node) -> bool {
         let next = node.operation().and_then(Operation::step);
-        (matches!(node.administrative, SchedulingState::Draining(_))
+        (matches!(node.scheduling_state, SchedulingState::Draining(_))
             || (self.has_scheduler(node) && self.stopping_faults(node).next().is_some())
             || node.awaits_preflight
             || next.is_some_and(Step::ends_work))
@@ -275,7 +275,7 @@ impl FleetState {
                 // An earlier leader had the report. A job's GPUs are idle while it loads or saves,
                 // so only a finished drain shows that there was no process.
                 None => {
-                    matches!(node.administrative, SchedulingState::Draining(one) if one.drained)
+                    matches!(node.scheduling_state, SchedulingState::Draining(one) if one.drained)
                         && agent.utilization == Some(0)
                         && !node.has_unread_gpus()
                 }

@@ -274,7 +274,7 @@ fn node_that_is_broken_when_the_level_rises_gets_an_incident_and_keeps_its_histo
     assert_eq!(incidents(&fleet)[0].started_at, Some(from_unix_ms(START_MS)));
     assert_eq!(minutes(&total(&fleet)), [240.0, 0.0, 60.0]);
     assert_eq!(total(&fleet).faults, 0, "the fault is older than the observed time");
-    assert_ne!(fleet.state.node("n0").unwrap().administrative.to_string(), "active");
+    assert_ne!(fleet.state.node("n0").unwrap().scheduling_state.to_string(), "active");
     assert_eq!(incidents(&fleet)[0].cordoned_at, None, "the cordon's time is unknown");
     assert_eq!(fleet.state.node_gpu_history("n0"), history);
 }

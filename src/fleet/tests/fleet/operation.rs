@@ -22,7 +22,7 @@ fn drained_twice(notifier: &str) -> Fleet {
 fn repeated_drain_is_reopened_for_a_webhook_but_not_without_a_workload_system() {
     for (notifier, expected, events) in [("webhook", "draining", 2), ("noop", "drained", 1)] {
         let fleet = drained_twice(notifier);
-        assert_eq!(fleet.state.node("n").unwrap().administrative.to_string(), expected);
+        assert_eq!(fleet.state.node("n").unwrap().scheduling_state.to_string(), expected);
         let kinds = fleet.kinds_since(0);
         assert_eq!(kinds.iter().filter(|kind| *kind == "node-draining").count(), events);
     }
@@ -33,6 +33,6 @@ fn refusal_of_a_repeated_drain_keeps_the_node_in_maintenance() {
     let mut fleet = drained_twice("webhook");
     fleet.accept(Kind::RefuseDrain(RefuseDrain { node_id: "n".to_owned(), ..Default::default() }));
     let node = fleet.state.node("n").unwrap();
-    assert_eq!(node.administrative, SchedulingState::Cordoned);
+    assert_eq!(node.scheduling_state, SchedulingState::Cordoned);
     assert!(node.operator_hold().is_some());
 }

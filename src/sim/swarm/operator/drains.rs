@@ -52,7 +52,7 @@ impl Context<'_> {
     fn watch(&mut self, number: usize) -> Option<()> {
         let (fleet, now) = (self.plane.fleet(), self.world.now);
         let node = fleet.node(&self.world.machines[number].id)?;
-        let SchedulingState::Draining(shown) = node.administrative else { return None };
+        let SchedulingState::Draining(shown) = node.scheduling_state else { return None };
         let request = GetOccupancyRequest { node_ids: vec![node.id.to_string()] };
         let seen = self.plane.finish(self.plane.api().get_occupancy(request)).ok()?.nodes.pop()?;
         let is_free = shown.drained && seen.state == "free";

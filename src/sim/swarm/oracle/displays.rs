@@ -34,7 +34,7 @@ impl<'a> Displays<'a> {
     fn neglect(&self, node: &Node, machine: &Machine, world: &World) -> Option<Finding> {
         let (id, operation) = (&machine.id, node.operation());
         let is_ahead = |one: &Notice| one.is_expected(world.now) && world.now + HOUR < one.at;
-        let is_reopened = node.administrative.unfinished_drain().is_some()
+        let is_reopened = node.scheduling_state.unfinished_drain().is_some()
             && operation.is_some_and(|one| one.has_done(Step::Drain) && one.started_at.is_none());
         let has_end = match operation.and_then(|one| one.step()) {
             // The drain for an interruption begins 65 minutes ahead.

@@ -27,7 +27,7 @@ pub(super) struct Availability {
 /// Returns whether Navarch displays the machine as draining for a rollout.
 pub(super) fn is_in_turn(machine: &Machine, fleet: &FleetState) -> bool {
     fleet.node(&machine.id).is_some_and(|node| {
-        node.status() == NodeStatus::Draining && node.administrative_reason.starts_with("rollout ")
+        node.status() == NodeStatus::Draining && node.scheduling_reason.starts_with("rollout ")
     })
 }
 

@@ -140,7 +140,7 @@ fn is_left_to_owner(machine: &Machine, fleet: &FleetState) -> bool {
 }
 
 fn quarantined(world: &World, fleet: &FleetState) -> impl Iterator<Item = Finding> {
-    fleet.given_up_gpus().filter_map(|(uuid, _)| {
+    fleet.quarantined_gpus().filter_map(|(uuid, _)| {
         let (id, _) = uuid.strip_prefix("GPU-")?.rsplit_once('-')?;
         let machine = world.machines.iter().find(|machine| machine.id == id)?;
         let message = format!("{uuid} is quarantined, although {id} never had a hardware fault");
@@ -188,7 +188,7 @@ fn is_drained_early(machine: &Machine, world: &World, fleet: &FleetState) -> Opt
     let is_early = is_far
         && !awaits_operator(machine, world)
         && node.status() == NodeStatus::Draining
-        && node.administrative_reason.contains(ANNOUNCEMENT);
+        && node.scheduling_reason.contains(ANNOUNCEMENT);
     let message = || format!("busy node {} is draining long before its interruption", machine.id);
     is_early.then(|| (Invariant::JobsSurvive, message()))
 }

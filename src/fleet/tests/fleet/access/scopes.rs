@@ -122,7 +122,7 @@ fn quarantined_gpu_stays_associated_with_its_pool_after_the_instance_record_is_d
     elsewhere.accept(token(2, &["b"]));
     let other = elsewhere.state.token("t").unwrap().scope.clone();
     for state in [&fleet.state, &restored] {
-        let seen = |scope| state.within(scope).given_up_gpus().count();
+        let seen = |scope| state.within(scope).quarantined_gpus().count();
         assert_eq!((seen(&scope), seen(&other)), (1, 0));
     }
     fleet.accept(Kind::ForgiveGpu(ForgiveGpu { uuid: "g-a".to_owned(), reason: "x".to_owned() }));

@@ -67,10 +67,10 @@ pub(crate) fn fill(kind: &mut Kind, new_id: &str) {
             order.instance_type = "h100-8x".to_owned();
             order.reason = "2 of 3".to_owned();
         }
-        Kind::RecordPurchase(purchase) => {
-            purchase.region = "eu".to_owned();
-            purchase.zone = "eu-2".to_owned();
-            purchase.price_per_hour = 2.5;
+        Kind::RecordPurchase(launch) => {
+            launch.region = "eu".to_owned();
+            launch.zone = "eu-2".to_owned();
+            launch.price_per_hour = 2.5;
         }
         Kind::AdoptMachine(machine) => {
             machine.region = "eu".to_owned();

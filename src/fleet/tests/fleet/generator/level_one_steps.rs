@@ -109,9 +109,9 @@ pub(crate) fn fill(kind: &mut Kind, [one, two, three]: [u8; 3], now_ms: u64) {
             }
         }
         Kind::UncordonNode(uncordon) => uncordon.keep_cordon = three > 6,
-        Kind::RecordPurchase(purchase) => {
-            purchase.gpu_count = 1 + u32::from(one == 0);
-            purchase.created_ms = earlier_ms;
+        Kind::RecordPurchase(launch) => {
+            launch.gpu_count = 1 + u32::from(one == 0);
+            launch.created_ms = earlier_ms;
         }
         Kind::AdoptMachine(machine) => {
             machine.reason = "it is ours".to_owned();

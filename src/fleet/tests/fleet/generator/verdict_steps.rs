@@ -18,7 +18,7 @@ pub(crate) fn random(fleet: &Fleet, node_id: String, [one, two, three]: [u8; 3])
         code: u32::from(three),
         gpu_index: i32::from(one),
     };
-    let remark = RuleRemark {
+    let notice = RuleRemark {
         kind: i32::from(three % 3),
         rule: format!("rule {one}"),
         text: "would".to_owned(),
@@ -38,7 +38,7 @@ pub(crate) fn random(fleet: &Fleet, node_id: String, [one, two, three]: [u8; 3])
         request_id: format!("report {three}"),
         reported_events: (one..one + three % 4).map(event).collect(),
         history_revision: (two > 2).then_some(history + u64::from(three == 7)),
-        remarks: (two < 2).then_some(remark).into_iter().collect(),
+        remarks: (two < 2).then_some(notice).into_iter().collect(),
         deciding_event: (two == 3).then(|| DecidingEvent { code: 79, ..DecidingEvent::default() }),
         also_found: (two == 3 && one > 2).then(|| also(one)).into_iter().collect(),
         observations: Vec::new(),

@@ -108,7 +108,7 @@ fn cordon_cancels_a_drain_from_feature_level_1() {
         fleet.accept(Kind::DrainNode(DrainNode { node_id: node_id(), ..DrainNode::default() }));
         fleet.accept(Kind::CordonNode(CordonNode { node_id: node_id(), ..CordonNode::default() }));
         let node = fleet.state.node("n").unwrap();
-        assert_eq!(node.administrative.to_string(), expected, "level {level}");
+        assert_eq!(node.scheduling_state.to_string(), expected, "level {level}");
     }
 }
 

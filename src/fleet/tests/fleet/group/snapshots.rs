@@ -32,7 +32,7 @@ fn full(level: u32) -> Fleet {
     fleet.accept(launch_result("i1", "m1"));
     fleet.apply_request("id-1", 1, register(node_request("m1", &[("pool", "b")]), "r1"));
     fleet.accept(register_plain("m2"));
-    let remark = |kind: RuleRemarkKind| RuleRemark {
+    let notice = |kind: RuleRemarkKind| RuleRemark {
         kind: kind.into(),
         rule: "rule".to_owned(),
         text: "text".to_owned(),
@@ -41,7 +41,7 @@ fn full(level: u32) -> Fleet {
         reported_events: (0..200)
             .map(|identity| ReportedEvent { identity, kind: 1, code: 63, gpu_index: 2 })
             .collect(),
-        remarks: vec![remark(RuleRemarkKind::Failed), remark(RuleRemarkKind::Shadowed)],
+        remarks: vec![notice(RuleRemarkKind::Failed), notice(RuleRemarkKind::Shadowed)],
         deciding_event: Some(DecidingEvent {
             code: 63,
             gpu_uuid: "GPU-1".to_owned(),

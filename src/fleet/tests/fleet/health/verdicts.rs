@@ -2,7 +2,7 @@
 
 use navarch_fleet::{
     FleetState,
-    limits::{HISTORY_SLACK_MS, MAX_KIND_HISTORY, RETAIN_HISTORY_MS, RETAIN_RULE_REMARKS_MS},
+    limits::{HISTORY_SLACK_MS, MAX_KIND_HISTORY, RETAIN_HISTORY_MS, RETAIN_RULE_NOTICES_MS},
 };
 use navarch_proto::{
     api::{HealthEventType, HealthStatus, NodeStatus},
@@ -137,11 +137,11 @@ fn deleting_a_node_deletes_its_health_history() {
     fleet.check_indexes();
 }
 
-fn remark(kind: RuleRemarkKind, rule: &str) -> RuleRemark {
+fn notice(kind: RuleRemarkKind, rule: &str) -> RuleRemark {
     RuleRemark { kind: kind.into(), rule: rule.to_owned(), text: "text".to_owned() }
 }
 
-fn with_remarks(node: &str, remarks: &[RuleRemark]) -> Kind {
+fn with_notices(node: &str, remarks: &[RuleRemark]) -> Kind {
     Kind::RecordVerdict(RecordVerdict {
         remarks: remarks.to_vec(),
         policy_revision: 0,
@@ -153,38 +153,38 @@ fn with_remarks(node: &str, remarks: &[RuleRemark]) -> Kind {
 fn health_rule_warnings_are_logged_at_most_once_an_hour() {
     let mut fleet = two_nodes();
     let both =
-        [remark(RuleRemarkKind::Failed, "broken"), remark(RuleRemarkKind::Shadowed, "trial")];
+        [notice(RuleRemarkKind::Failed, "broken"), notice(RuleRemarkKind::Shadowed, "trial")];
     let mut last_index = fleet.state.last_event_index();
     let mut new_events = |fleet: &Fleet| {
         let kinds = fleet.kinds_since(last_index);
         last_index = fleet.state.last_event_index();
         kinds
     };
-    fleet.accept(with_remarks("n", &both));
+    fleet.accept(with_notices("n", &both));
     assert_eq!(new_events(&fleet), ["health-rule-failed", "health-rule-shadowed"]);
-    fleet.advance(RETAIN_RULE_REMARKS_MS - 1);
-    fleet.accept(with_remarks("n", &both));
+    fleet.advance(RETAIN_RULE_NOTICES_MS - 1);
+    fleet.accept(with_notices("n", &both));
     assert_eq!(new_events(&fleet), [""; 0]);
     // Evaluation errors are logged once per health rule, and dry-run (shadow) matches once per rule
     // and node.
-    fleet.accept(with_remarks("m", &both));
+    fleet.accept(with_notices("m", &both));
     assert_eq!(new_events(&fleet), ["health-rule-shadowed"]);
 
     let mut bytes = Vec::new();
     fleet.state.write_snapshot(&mut bytes).unwrap();
     fleet.state = FleetState::read_snapshot(&mut bytes.as_slice()).unwrap();
-    fleet.accept(with_remarks("n", &both));
+    fleet.accept(with_notices("n", &both));
     assert_eq!(new_events(&fleet), [""; 0], "suppression survives a snapshot");
     fleet.advance(1);
-    fleet.accept(with_remarks("n", &both));
+    fleet.accept(with_notices("n", &both));
     assert_eq!(new_events(&fleet), ["health-rule-failed", "health-rule-shadowed"]);
-    fleet.advance(RETAIN_RULE_REMARKS_MS);
+    fleet.advance(RETAIN_RULE_NOTICES_MS);
     fleet.accept(Kind::DropExpired(DropExpired {}));
-    assert_eq!(fleet.state.rule_remarks().count(), 0);
+    assert_eq!(fleet.state.rule_notices().count(), 0);
 
-    fleet.accept(with_remarks("n", &both));
+    fleet.accept(with_notices("n", &both));
     let mut changed = spec();
     changed.policy_yaml = "another".to_owned();
     fleet.accept(apply_spec(changed));
-    assert_eq!(fleet.state.rule_remarks().count(), 0, "a policy change clears the notices");
+    assert_eq!(fleet.state.rule_notices().count(), 0, "a policy change clears the notices");
 }

@@ -95,7 +95,7 @@ fn gpu_driver_failure_quarantines_no_gpus_from_feature_level_2() {
         let unhealthy = verdict("m1", HealthStatus::Unhealthy, HealthStatus::Unknown);
         fleet.accept(Kind::RecordVerdict(RecordVerdict { rule: rule.to_owned(), ..unhealthy }));
         fleet.accept(fail("i1", FailureKind::NodeUnhealthy));
-        assert_eq!(fleet.state.given_up_gpus().count(), quarantined, "level {level}, {rule}");
+        assert_eq!(fleet.state.quarantined_gpus().count(), quarantined, "level {level}, {rule}");
     }
 }
 
@@ -148,7 +148,7 @@ fn node_that_reports_another_nodes_gpu_uuid_cannot_get_that_gpu_quarantined() {
         !fleet.state.gpu_history("a-liar", Default::default()).is_empty(),
         "the incident is recorded under the reporting node's id"
     );
-    assert_eq!(fleet.state.given_up_gpus().count(), 0);
+    assert_eq!(fleet.state.quarantined_gpus().count(), 0);
     fleet.check_indexes();
 
     // After the node that falsely claimed the GPU's UUID is terminated, incidents are recorded

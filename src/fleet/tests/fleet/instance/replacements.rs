@@ -221,7 +221,7 @@ fn releasing_a_gpu_from_quarantine_logs_who_released_it() {
     };
     running(&mut fleet, "i1", "bad");
     fail_for_node(&mut fleet, "i1", FailureKind::NodeUnhealthy);
-    let (_, gpu) = fleet.state.given_up_gpus().next().unwrap();
+    let (_, gpu) = fleet.state.quarantined_gpus().next().unwrap();
     assert_eq!((&*gpu.instance_id, gpu.at), ("i1", Some(fleet.state.log_time())));
     let reason = &fleet.state.instance("i1").unwrap().status_message;
     assert_eq!(&gpu.reason, reason, "the quarantine keeps the instance's failure reason");
@@ -241,11 +241,11 @@ fn expired_gpu_quarantine_is_not_listed() {
     let mut fleet = Fleet::configured();
     running(&mut fleet, "i1", "bad");
     fail_for_node(&mut fleet, "i1", FailureKind::NodeUnhealthy);
-    assert_eq!(fleet.state.given_up_gpus().count(), 1);
+    assert_eq!(fleet.state.quarantined_gpus().count(), 1);
     fleet.advance(7 * 24 * 3_600_000);
     fleet.accept(crate::harness::register_plain("other"));
-    assert_eq!(fleet.state.given_up_gpus().count(), 0);
-    assert!(fleet.state.given_up_gpu("bad").is_none());
+    assert_eq!(fleet.state.quarantined_gpus().count(), 0);
+    assert!(fleet.state.quarantined_gpu("bad").is_none());
 }
 
 #[test]

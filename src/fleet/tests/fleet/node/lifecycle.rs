@@ -55,7 +55,7 @@ fn reregistration_keeps_scheduling_state_health_and_liveness() {
     let accepted = fleet.accept(register(node_request("n", &[("pool", "a")]), "again"));
     assert_eq!(accepted.node_status, i32::from(NodeStatus::Unhealthy));
     let after = fleet.state.node("n").unwrap();
-    assert_eq!(after.administrative, before.administrative);
+    assert_eq!(after.scheduling_state, before.scheduling_state);
     assert_eq!(after.health, before.health);
     assert_eq!(after.liveness, before.liveness);
     assert_eq!((after.number, after.incarnation), (before.number, 2));
@@ -114,7 +114,7 @@ fn drain_status_updates_apply_only_if_based_on_the_current_node_revision() {
         node_revision: revision,
     }));
     assert_eq!(fleet.status("n"), NodeStatus::Draining);
-    assert_eq!(fleet.state.node("n").unwrap().administrative.to_string(), "drained");
+    assert_eq!(fleet.state.node("n").unwrap().scheduling_state.to_string(), "drained");
     assert_eq!(fleet.reject(refuse(0)), RejectionCode::Precondition);
 }
 

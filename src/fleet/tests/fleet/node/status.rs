@@ -7,10 +7,10 @@ use navarch_proto::api::{HealthStatus, NodeStatus};
 
 use super::lifecycle::fleet_with_node;
 
-fn node(administrative: SchedulingState, latched: bool, lost: bool) -> Node {
+fn node(scheduling_state: SchedulingState, latched: bool, lost: bool) -> Node {
     let loss = Loss { at: LogTime::from_ms(1), last_seen: None, reason: Arc::from("silent") };
     let mut node = Node::clone(fleet_with_node().state.nodes().next().unwrap());
-    (node.administrative, node.administrative_reason) = (administrative, Arc::from("decided"));
+    (node.scheduling_state, node.scheduling_reason) = (scheduling_state, Arc::from("decided"));
     (node.health.latched, node.health.reason) = (latched, Arc::from("XID 79"));
     node.liveness = if lost { Liveness::Lost(loss) } else { Liveness::Beating };
     node
@@ -28,10 +28,10 @@ fn node_status_shows_terminated_over_draining_over_unhealthy_over_cordoned() {
         (draining, [Draining; 4]),
         (SchedulingState::Terminated, [Terminated; 4]),
     ];
-    for (administrative, expected) in table {
+    for (scheduling_state, expected) in table {
         let row = [(false, false), (false, true), (true, false), (true, true)]
-            .map(|(latched, lost)| node(administrative, latched, lost).status());
-        assert_eq!(row, expected, "{administrative:?}");
+            .map(|(latched, lost)| node(scheduling_state, latched, lost).status());
+        assert_eq!(row, expected, "{scheduling_state:?}");
     }
 }
 
