@@ -10,7 +10,7 @@ use super::{FleetStore, ProposeError};
 /// which a new leader raises. A release runs its own level and the one before it, which a rolling
 /// upgrade and its rollback need.
 pub const OPERATING_LEVEL: u32 = 4;
-const _: () = assert!(HIGHEST_LEVEL - OPERATING_LEVEL <= 1);
+const _: () = assert!(matches!(HIGHEST_LEVEL - OPERATING_LEVEL, 0 | 1));
 
 /// How long every replica must run a build that supports the next feature level before the level is
 /// raised automatically. This leaves time to roll back a bad build.
