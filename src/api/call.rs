@@ -248,9 +248,9 @@ impl Api {
                 .node_state(fleet, node, self.watched_until(fleet))
                 .name()
                 .to_owned(),
-            conditions: conditions_info(&fleet, node, now),
-            holds: holds_info(&fleet, node, now),
-            operation: node.operation().map(|operation| operation_info(&fleet, operation, gate)),
+            conditions: conditions_info(fleet, node, now),
+            holds: holds_info(fleet, node, now),
+            operation: node.operation().map(|operation| operation_info(fleet, operation, gate)),
             ..basic_node_info(node, seen)
         }
     }

@@ -168,7 +168,7 @@ fn needing_attention(call: &Call, view: &View, now: LogTime) -> GetFleetStatusRe
         acknowledged_problem_count: u32::try_from(acknowledged).unwrap_or(u32::MAX),
         problems_incomplete: problems.incomplete.unwrap_or_default().to_owned(),
         unhealthy_nodes: nodes.map(|node| api.node_info(view, node, &mut gate)).collect(),
-        blocked_operations: named.map(|one| operation_info(&fleet, one, &mut gate)).collect(),
+        blocked_operations: named.map(|one| operation_info(fleet, one, &mut gate)).collect(),
         blocked_operation_count: u32::try_from(blocked.len()).unwrap_or(u32::MAX),
         rollouts: super::current_rollouts(fleet, api.store.now()),
         long_maintenance_count: u32::try_from(held.len()).unwrap_or(u32::MAX),

@@ -96,7 +96,7 @@ fn records(call: &Call, encoder: &Encoder) -> [(&'static str, Value); 4] {
     let instances =
         changing.chain(fleet.instances().filter(|one| one.state == InstanceState::Running));
     let instances =
-        instances.map(|one| encoder.message("InstanceInfo", &instance_info(&fleet, one)));
+        instances.map(|one| encoder.message("InstanceInfo", &instance_info(fleet, one)));
     let events = fleet.events_since(before_events(fleet), MAX_EVENTS);
     [
         (

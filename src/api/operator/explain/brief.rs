@@ -40,7 +40,7 @@ impl Facts<'_> {
         let messages = node.conditions().iter().map(|one| &*one.message);
         let reasons = node.operation().map(|one| &*one.reason).into_iter().chain(messages);
         reasons.filter(|part| cause.contains(part)).for_each(|part| clauses.add(part));
-        let info = node.operation().map(|one| operation_info(&fleet, one, &mut fleet.gate(now)));
+        let info = node.operation().map(|one| operation_info(fleet, one, &mut fleet.gate(now)));
         if let Some(restriction) = fleet.restriction(node).filter(|_| info.is_some()) {
             clauses.add(&restriction.to_string());
         }

@@ -251,7 +251,7 @@ impl State {
     /// Returns the leader's next proposal: a plan, the state of the drain, or the start of a step.
     fn decision(&self) -> Option<Kind> {
         let (fleet, node, now, seen) = (&self.fleet, self.node(), self.time(), self.observed());
-        let due = due_changes(&fleet, [NODE], now).pop();
+        let due = due_changes(fleet, [NODE], now).pop();
         let whole = self.observed_within(&RepairScope::Node);
         if let Some(kind) =
             due.or_else(|| self.record()).or_else(|| conclude(fleet, node, &whole, "free"))

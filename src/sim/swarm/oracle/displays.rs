@@ -27,7 +27,7 @@ impl<'a> Displays<'a> {
     }
 
     pub(super) fn problems(&self) -> &[Problem] {
-        self.problems.get_or_init(|| list_problems(&self.fleet, self.now))
+        self.problems.get_or_init(|| list_problems(self.fleet, self.now))
     }
 
     /// Reports a node that is out of service, unless an operator knows or its wait has a set end.
