@@ -26,8 +26,7 @@ async fn invariants_hold_when_the_leader_is_partitioned_from_the_majority_or_its
     let shim = Shim::build().await.unwrap();
     let turn = Turn::take().await;
     let without_shim = shim.is_err();
-    let means =
-        SuiteContext { group: group_with_default_timings(), other_programs: Vec::new(), shim };
+    let means = SuiteContext { group: group_with_default_timings(), other_program: None, shim };
     let scenario = Scenario::parse(SHORT).unwrap();
     let performance = perform(&turn.host, &means, &scenario, 1).await.unwrap();
     let ScenarioRun { faults, violations, invariants, load, .. } = &performance;
