@@ -46,7 +46,6 @@ pub(crate) async fn register_node(
     check_readmission(&call, &fleet, known, &request)?;
     let node_id = request.node_id.clone();
     let has_secret = known.is_some_and(|node| node.secret.is_some());
-    let is_new_secret = call.context.principal.node_id().is_none();
     let is_shared = call.context.principal == Principal::Agent;
     let register = RegisterNode {
         drops_secret: is_shared && has_secret && request.secret_hash.is_empty(),
@@ -57,7 +56,7 @@ pub(crate) async fn register_node(
     // the state machine need not copy the data that it changes.
     drop(fleet);
     let committed = call.propose(Kind::RegisterNode(register), &author).await?;
-    if is_new_secret {
+    if call.context.principal.node_id().is_none() {
         call.api.liveness.refused_agents().forget(&node_id);
     }
     let fleet = call.api.store.view().fleet;
