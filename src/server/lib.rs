@@ -254,7 +254,7 @@ struct Assembly {
     host: Host,
     replica: Replica,
     bridge: Bridge,
-    calls: LocalCalls,
+    calls: Arc<LocalCalls>,
     /// Canceled first on shutdown, to end long polls, streams and the listener.
     closing: CancellationToken,
     /// Canceled after all calls have finished, to stop the background tasks.
@@ -290,9 +290,9 @@ impl Assembly {
         api.set_providers(providers::for_operators(options, &host));
         api.set_delivery(delivery::delivery(options, &replica));
         let (services, keep_health) = navarch_api::services(&api, stopping.clone())?;
-        relayed.connect(Arc::clone(&api));
+        relayed.connect(&api);
         let dispatcher = Dispatcher::new(Arc::clone(&api), services, &host.spawner);
-        let calls = LocalCalls::new(&api, &dispatcher, &autoscalers);
+        let calls = Arc::new(LocalCalls::new(&api, &dispatcher, &autoscalers));
         let problems = certificates.problems.clone();
         let bridge =
             api_service::build(&api, options, &host, dispatcher, problems, closing.clone())?;

@@ -1,6 +1,6 @@
 //! Lets an embedding program add pools to a running replica.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use navarch_api::{Api, Dispatcher};
 use navarch_proto::api::{ApplyFleetRequest, ApplyFleetResponse};
@@ -14,13 +14,13 @@ use super::Server;
 /// event log names it `local:REPLICA`. Cheap to clone.
 #[derive(Clone)]
 pub struct PoolManager {
-    calls: LocalCalls,
+    /// A strong reference would keep the data directory locked after the replica has stopped.
+    calls: Weak<LocalCalls>,
     replica: String,
     closing: CancellationToken,
 }
 
 /// The parts of a replica that a [`PoolManager`] uses.
-#[derive(Clone)]
 pub(super) struct LocalCalls {
     api: Arc<Api>,
     dispatcher: Dispatcher,
@@ -41,7 +41,7 @@ impl Server {
     /// Returns a handle that adds pools to the fleet, also while the replica serves.
     pub fn pool_manager(&self) -> PoolManager {
         PoolManager {
-            calls: self.assembly.calls.clone(),
+            calls: Arc::downgrade(&self.assembly.calls),
             replica: self.name.clone(),
             closing: self.assembly.closing.clone(),
         }
@@ -92,7 +92,9 @@ impl PoolManager {
         yaml: &str,
         autoscaler: Option<Arc<dyn Autoscaler>>,
     ) -> Result<ApplyFleetResponse, AddPoolError> {
-        let LocalCalls { api, dispatcher, autoscalers } = &self.calls;
+        let stopped = || AddPoolError::Unavailable("this replica has stopped".to_owned());
+        let calls = self.calls.upgrade().ok_or_else(stopped)?;
+        let LocalCalls { api, dispatcher, autoscalers } = &*calls;
         let autoscaler = autoscaler.map(CustomAutoscaler::new).transpose()?;
         let request = ApplyFleetRequest {
             yaml: yaml.to_owned(),
@@ -100,10 +102,7 @@ impl PoolManager {
             ..ApplyFleetRequest::default()
         };
         let apply = dispatcher.apply_as_local_admin(api, &self.replica, request);
-        let Some(applied) = self.closing.run_until_cancelled(apply).await else {
-            return Err(AddPoolError::Unavailable("this replica has stopped".to_owned()));
-        };
-        let response = applied?;
+        let response = self.closing.run_until_cancelled(apply).await.ok_or_else(stopped)??;
         if let Some(autoscaler) = autoscaler {
             autoscalers.register(name, autoscaler);
         }

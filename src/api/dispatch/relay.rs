@@ -1,5 +1,5 @@
 use std::{
-    sync::{Arc, OnceLock},
+    sync::{Arc, OnceLock, Weak},
     time::Duration,
 };
 
@@ -31,20 +31,20 @@ use crate::{
 #[derive(Default)]
 pub struct RelayedCalls {
     /// The API is set after construction, because it depends on the replica, which owns this
-    /// handler.
-    ready: OnceLock<Arc<Api>>,
+    /// handler. A strong reference would keep the data directory locked after the replica has stopped.
+    ready: OnceLock<Weak<Api>>,
 }
 
 impl RelayedCalls {
     /// Starts accepting calls that followers forward. Until then, calls are rejected as having had
     /// no effect.
-    pub fn connect(&self, api: Arc<Api>) {
+    pub fn connect(&self, api: &Arc<Api>) {
         // A second call to `connect` is ignored. The server calls it only once, at startup.
-        let _ = self.ready.set(api);
+        let _ = self.ready.set(Arc::downgrade(api));
     }
 
     async fn handle(&self, from: ReplicaId, call: RelayedCall, timeout: Duration) -> RelayedAnswer {
-        let Some(api) = self.ready.get() else {
+        let Some(api) = &self.ready.get().and_then(Weak::upgrade) else {
             return no_effect("this replica is starting");
         };
         if call.path == deliveries::PATH {

@@ -1,6 +1,7 @@
 use navarch_cluster::ReplicaBuild;
 use navarch_fleet::LogTime;
 use navarch_proto::api;
+use navarch_store::OPERATING_LEVEL;
 use tonic::Status;
 
 use crate::call::{Answer, Call};
@@ -11,12 +12,21 @@ pub(crate) async fn get_level(
     _: api::GetLevelRequest,
 ) -> Result<Answer<api::GetLevelResponse>, Status> {
     let view = call.view().await?;
-    let next = call.api.store.next_level().await;
+    let mut next = call.api.store.next_level().await;
+    let mut obstacles = next.obstacles();
+    if next.level < OPERATING_LEVEL {
+        next.next = Some(OPERATING_LEVEL);
+        obstacles = vec![String::from(
+            "the group accepts no writes until its leader has raised the level, which needs a \
+             majority of upgraded replicas and a writable backup directory; if this lasts, the \
+             leader's log has the cause after `cannot raise the feature level`",
+        )];
+    }
     let time = |ms| LogTime::optional(ms).map(LogTime::to_timestamp);
     let message = api::GetLevelResponse {
         level: next.level,
         next_level: next.next.unwrap_or(0),
-        obstacles: next.obstacles(),
+        obstacles,
         due: time(next.due_ms()),
         replicas: next.builds.into_iter().map(build).collect(),
         held: next.hold.held,

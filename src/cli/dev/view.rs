@@ -173,7 +173,7 @@ mod tests {
         };
         Overview {
             fleet: api::GetFleetStatusResponse {
-                nodes_by_status: [("NODE_STATUS_ACTIVE".to_owned(), running)].into(),
+                nodes_by_state: [("active".to_owned(), running)].into(),
                 pools: vec![api::PoolInfo {
                     name: "training".to_owned(),
                     target: 16,
@@ -197,14 +197,17 @@ mod tests {
         let mut view = View::new(String::new(), Screen::default());
         assert_eq!(
             view.update(&overview(1, 0), 0),
-            "leader: r1 (term 3)\nredundancy: one replica may fail\npool training: 0 of 16 running, 0 healthy\nnodes: 0\n"
+            "leader: r1 (term 3)\nredundancy: one replica may fail\npool training: 0 of 16 running, 0 healthy\nnodes: 0 of 0 in service\n"
         );
         assert_eq!(view.update(&overview(1, 0), 0), "");
         assert_eq!(view.unanswered(), "no leader is responding\n");
         assert_eq!(view.unanswered(), "");
         assert_eq!(view.update(&overview(2, 0), 0), "leader: r2 (term 3)\n");
         let grown = view.update(&overview(2, 16), 0);
-        assert_eq!(grown, "pool training: 16 of 16 running, 16 healthy\nnodes: 16 (16 active)\n");
+        assert_eq!(
+            grown,
+            "pool training: 16 of 16 running, 16 healthy\nnodes: 16 of 16 in service\n"
+        );
         let mut reduced = overview(2, 16);
         reduced.group.replicas[0].state = "unreachable".to_owned();
         let expected = "redundancy: r1 is unreachable; no further replica may fail\n";

@@ -487,7 +487,7 @@ async fn silent_nodes_behind_a_zones_breaker_count_toward_max_unavailable(#[case
     let node_ids = vec![NODE.to_owned(), "m-i2".to_owned()];
     let reboot = StartRolloutRequest { node_ids, pool: String::new(), ..request("reboot", 2) };
     if has_turn {
-        let operations = fleet.controllers.remove(5);
+        let operations = fleet.controllers.remove(4);
         fleet.start(reboot.clone()).await.unwrap();
         fleet.controllers.push(operations);
     }

@@ -77,11 +77,11 @@ fn random_scenarios_from_further_seeds_violate_no_invariant() {
 fn disabling_any_safety_check_on_node_disruption_causes_an_invariant_violation() {
     use navarch_fleet::GateRule;
 
-    // The leader checks a node's work itself, so that rule only stops a wrong proposal. The tests of
-    // the controllers make one. They also cover the wait for evidence, which protects no work.
-    for &rule in
-        GateRule::ALL.iter().filter(|rule| ![GateRule::Witness, GateRule::Evidence].contains(*rule))
-    {
+    // The leader checks a node's work and its maintenance itself, so those rules only stop a wrong
+    // proposal. The tests of the controllers and of the gate make one. They also cover the wait for
+    // evidence, which protects no work.
+    let rechecks = [GateRule::Witness, GateRule::Maintenance, GateRule::Evidence];
+    for &rule in GateRule::ALL.iter().filter(|rule| !rechecks.contains(*rule)) {
         let heading = format!("# Without the rule {rule}: ");
         let text =
             documents(REMOVED_RULES).find(|text| text.starts_with(&heading)).expect(&heading);

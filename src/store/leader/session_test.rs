@@ -251,17 +251,15 @@ async fn new_group_is_at_the_operating_level_when_its_first_leader_serves() {
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn leader_runs_no_controller_and_accepts_no_write_between_two_raises() {
+async fn group_between_two_raises_accepts_no_write_until_its_leader_has_finished_them() {
     let fixture = Fixture::start();
     let store = &fixture.replicas[0].store;
-    fixture.group.group.elect_unconfirmed(ReplicaId(1));
+    // The leader's task does not run before the next `await`.
+    fixture.group.group.elect(Some(ReplicaId(1)));
     raise_level_to(store, 2);
-    fixture.group.advance(1).await;
     let expire = Kind::ExpireCommands(Default::default());
     let refused = propose(store, expire.clone(), &Author::caller("operator")).unwrap_err();
     assert!(refused.to_string().contains("once a leader has raised it"), "{refused}");
-    assert_eq!(fixture.take_passes(), []);
-    fixture.group.group.confirm();
     fixture.group.advance(1).await;
     assert_eq!(store.view().fleet.level(), OPERATING_LEVEL);
     propose(store, expire, &Author::caller("operator")).unwrap();

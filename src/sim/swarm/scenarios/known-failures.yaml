@@ -191,3 +191,43 @@ events: [
   {at: 1600, target: 37, command: {kind: drain, lasts: 3600, deadline: null}},
   {at: 4174, target: 16, fault: {kind: stray-job, lasts: 600, listed_after: null}},
   ]
+---
+# dry-runs-are-true: a scale-down keeps a drained machine that its dry run names, if another drained one is lost
+seed: 1
+level: 4
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 6, nodes: 6, max_nodes: 6, spares: 0, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}, {min_nodes: 1, nodes: 14, max_nodes: 14, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}], site: {boot_minutes: 25, zones: [2, 10, 10], falls_back: true}}
+events: [
+  {at: 600, target: 0, fault: {kind: dead-machine, fixed_by: reboot}},
+  {at: 960, target: 0, command: {kind: repair, action: replace}},
+  {at: 970, target: 0, command: {kind: repair, action: replace}},
+  {at: 1090, target: 0, command: {kind: toggle-auto-replace}},
+  {at: 1100, target: 0, command: {kind: toggle-auto-replace}},
+  {at: 1100, target: 0, fault: {kind: slow-agent, lasts: 120}},
+  {at: 1100, target: 0, fault: {kind: termination-refusals, lasts: 600}},
+  {at: 1202, target: 0, fault: {kind: stray-job, lasts: null, listed_after: null}},
+  {at: 1693, target: 8, command: {kind: drain, lasts: 4800, deadline: 3600}},
+  {at: 1703, target: 8, command: {kind: drain, lasts: 300, deadline: 3600}},
+  {at: 1703, target: 8, fault: {kind: dead-agent, lasts: 1800}},
+  {at: 1823, target: 8, fault: {kind: dead-machine, fixed_by: reboot}},
+  {at: 1823, target: 8, fault: {kind: slow-agent, lasts: 600}},
+  {at: 2838, target: 35, command: {kind: drain, lasts: 3600, deadline: null}},
+  {at: 2838, target: 35, command: {kind: drain, lasts: 3600, deadline: null}},
+  {at: 2958, target: 35, command: {kind: scale, by: -2}},
+  {at: 3248, target: 8, fault: {kind: stray-job, lasts: 600, listed_after: null}},
+  {at: 3756, target: 23, fault: {kind: vanish}},
+  {at: 3760, target: 24, fault: {kind: vanish}},
+  {at: 3764, target: 25, fault: {kind: vanish}},
+  {at: 3768, target: 26, fault: {kind: vanish}},
+  {at: 3772, target: 27, fault: {kind: vanish}},
+  {at: 3776, target: 28, fault: {kind: vanish}},
+  {at: 3780, target: 29, fault: {kind: vanish}},
+  {at: 3784, target: 30, fault: {kind: vanish}},
+  {at: 3831, target: 0, fault: {kind: vanish}},
+  {at: 3841, target: 0, command: {kind: toggle-auto-replace}},
+  {at: 4136, target: 28, fault: {kind: stray-job, lasts: 4800, listed_after: 120}},
+  {at: 4140, target: 29, fault: {kind: webhook-outage, lasts: 660}},
+  {at: 5284, target: 30, command: {kind: repeat-drain, deadline: null}},
+  {at: 6888, target: 34, fault: {kind: dead-machine, fixed_by: reboot}},
+  {at: 7070, target: 21, command: {kind: drain, lasts: 300, deadline: null}},
+  ]

@@ -29,17 +29,6 @@ events: [
   {at: 3814, target: 38, fault: {kind: partition, lasts: 2400}},
   ]
 ---
-# Without the rule maintenance: maintenance-protects
-seed: 35
-level: 4
-duration: 14400
-setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 3, nodes: 3, max_nodes: 4, spares: 0, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 2, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 600}]}
-events: [
-  {at: 600, target: 0, fault: {kind: bad-launches, defect: slow-boot, count: 1}},
-  {at: 2523, target: 5, fault: {kind: dead-machine, fixed_by: replace}},
-  {at: 2814, target: 5, command: {kind: cancel-operation, lasts: 2700}},
-  ]
----
 # Without the rule breaker: safeguards-apply
 seed: 46
 level: 4

@@ -41,7 +41,7 @@ pub(crate) struct Machine {
     pub(crate) faults: Vec<GpuFault>,
     pub(crate) notices: Vec<Notice>,
 
-    /// Whether the agent reports no GPU processes.
+    /// Whether the agent reports no GPU processes and no version, like the Go daemon.
     pub(crate) has_blind_agent: bool,
     pub(crate) agent_dead_until: u64,
     pub(crate) agent_busy_until: u64,

@@ -33,9 +33,9 @@ impl Machine {
         if !self.has_blind_agent {
             labels.insert(GPU_PROCESSES_LABEL.to_owned(), "true".to_owned());
             labels.insert(navarch_fleet::SINGLE_RESET_LABEL.to_owned(), "true".to_owned());
+            labels.insert(AGENT_LABEL.to_owned(), env!("CARGO_PKG_VERSION").to_owned());
+            labels.insert(PROGRAMS_LABEL.to_owned(), format!("{UPGRADE},{FLAWED_UPGRADE}"));
         }
-        labels.insert(AGENT_LABEL.to_owned(), env!("CARGO_PKG_VERSION").to_owned());
-        labels.insert(PROGRAMS_LABEL.to_owned(), format!("{UPGRADE},{FLAWED_UPGRADE}"));
         if let Some(rack) = self.rack {
             labels.insert(TOPOLOGY_LABEL.to_owned(), format!("spine-{}/leaf-{rack}", rack / 2));
             labels.insert(NVLINK_LABEL.to_owned(), format!("rack-{rack}"));
