@@ -30,7 +30,8 @@ impl FleetState {
         compare(rollout, is_current.then_some(node), operation.started_at.unwrap_or(now), now)
     }
 
-    /// Like [`Self::successor_result`], but the replacement must also have the expected driver.
+    /// Returns whether the replacement of a node's machine works and has the expected driver, or
+    /// `None` if that is not known yet.
     pub fn replacement_result(
         &self,
         rollout: &Rollout,
