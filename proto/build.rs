@@ -10,6 +10,8 @@ use std::{
 };
 
 use prost::Message as _;
+// The workspace's Cargo.toml explains this dependency.
+use regex as _;
 
 const FILES: [&str; 18] = [
     "navarch/control_plane.proto",

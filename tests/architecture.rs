@@ -176,14 +176,20 @@ impl Package {
     }
 }
 
-fn packages() -> Vec<Package> {
+fn cargo(arguments: &[&str]) -> String {
     let output = Command::new(env!("CARGO"))
-        .args(["metadata", "--no-deps", "--offline", "--format-version=1"])
+        .args(arguments)
+        .arg("--offline")
         .current_dir(workspace_path(""))
         .output()
         .unwrap();
     assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
-    let metadata: Metadata = serde_json::from_slice(&output.stdout).unwrap();
+    String::from_utf8(output.stdout).unwrap()
+}
+
+fn packages() -> Vec<Package> {
+    let metadata = cargo(&["metadata", "--no-deps", "--format-version=1"]);
+    let metadata: Metadata = serde_json::from_str(&metadata).unwrap();
     metadata.packages.into_iter().filter(|package| package.name.starts_with("navarch")).collect()
 }
 
@@ -283,6 +289,24 @@ fn test_support_crate_declares_every_third_party_dependency_of_the_workspace() {
     let listed = libraries(&package("testing"));
     let missing: Vec<_> = all.difference(&listed).collect();
     assert!(missing.is_empty(), "add {missing:?} to tests/support/Cargo.toml");
+}
+
+/// Returns each library that cargo compiles for `selection`, with its features.
+fn compiled_libraries(selection: &[&str]) -> BTreeSet<String> {
+    let tree = cargo(&[&["tree", "--prefix=none", "--format={p} {f}"], selection].concat());
+    let libraries = tree.lines().filter(|line| !line.starts_with("navarch"));
+    libraries.map(|line| line.trim_suffix(" (*)").to_owned()).collect()
+}
+
+#[test]
+fn product_harness_and_tests_compile_each_library_with_the_same_features() {
+    let of_tests = compiled_libraries(&["--workspace"]);
+    for package in ["navarch", "navarch-chaos"] {
+        let libraries = compiled_libraries(&["--edges=no-dev", "--package", package]);
+        assert!(libraries.len() > 100, "{package} has only {libraries:?}");
+        let again: Vec<_> = libraries.difference(&of_tests).collect();
+        assert!(again.is_empty(), "{package} lacks features of {again:?}; add them to Cargo.toml");
+    }
 }
 
 #[test]

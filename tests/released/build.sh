@@ -16,7 +16,7 @@ if [ ! -x "$binary" ]; then
     scratch=$(mktemp -d)
     trap 'rm -rf "$scratch"' EXIT
     git archive --prefix=sources/ "$commit" | tar -xmC "$scratch"
-    CARGO_BUILD_BUILD_DIR=$PWD/target cargo build --quiet --locked -p navarch "${separate_artifacts[@]}" \
+    CARGO_BUILD_BUILD_DIR=$PWD/target cargo build --quiet --locked --profile test --bin navarch "${separate_artifacts[@]}" \
         --manifest-path "$scratch/sources/Cargo.toml" --target-dir "$scratch/target" >&2
     install -D "$scratch/target/debug/navarch" "$binary.$$" && mv "$binary.$$" "$binary"
 fi

@@ -1,0 +1,1 @@
+//! An empty replacement for criterion. Cargo.toml explains why.
