@@ -47,7 +47,7 @@ mod tests {
         world.accept(Kind::ApplyFleetSpec(apply));
         world.advance(2 * 3_600).await;
         scale(6);
-        let mut provisioner = Provisioner::new(Arc::clone(&world.providers));
+        let mut provisioner = Provisioner::new(Arc::clone(&world.providers), Default::default());
         let mut size = || {
             (0..4).for_each(|_| drop(world.reconcile(&mut provisioner)));
             world.fleet().pool_counts("a").size()

@@ -103,10 +103,12 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
         (BusyKeys::default(), UnresolvedLaunches::default(), MissingInstances::default());
     let (set_ups, schedulers) = (SetUps::default(), Schedulers::new(Arc::clone(liveness)));
     let bootstrapper = providers.ssh().map(|ssh| -> Box<dyn Controller> {
-        Box::new(
-            Bootstrapper::new(Arc::clone(providers), Arc::clone(ssh), set_ups.clone())
-                .with_schedulers(schedulers.clone()),
-        )
+        Box::new(Bootstrapper::new(
+            Arc::clone(providers),
+            Arc::clone(ssh),
+            set_ups.clone(),
+            schedulers.clone(),
+        ))
     });
     let announcer =
         node::cordon_notifier::CordonNotifier::new(Arc::clone(notifiers), busy_keys.clone());
@@ -122,30 +124,29 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
             Arc::clone(liveness),
             busy_keys,
         )),
-        Box::new(
-            pool::autoscaler::Autoscaler::new(Arc::clone(metrics), autoscalers.clone())
-                .with_schedulers(schedulers.clone()),
-        ),
-        Box::new(
-            instance::launch::provisioner::Provisioner::new(Arc::clone(providers))
-                .with_unresolved_launches(unresolved_launches.clone()),
-        ),
+        Box::new(pool::autoscaler::Autoscaler::new(
+            Arc::clone(metrics),
+            autoscalers.clone(),
+            schedulers.clone(),
+        )),
+        Box::new(instance::launch::provisioner::Provisioner::new(
+            Arc::clone(providers),
+            unresolved_launches.clone(),
+        )),
         Box::new(pool::launch_groups::LaunchGroupController {
             providers: Arc::clone(providers),
             schedulers: schedulers.clone(),
         }),
         Box::new(scheduler::members::Members(schedulers.clone())),
         Box::new(pool::spares::Spares::new(Arc::clone(liveness), schedulers.clone())),
-        Box::new(
-            pool::scale_down::ScaleDown::new(Arc::clone(liveness))
-                .with_schedulers(schedulers.clone()),
-        ),
+        Box::new(pool::scale_down::ScaleDown::new(Arc::clone(liveness), schedulers.clone())),
         Box::new(instance::terminator::Terminator::new(Arc::clone(providers), schedulers.clone())),
-        Box::new(
-            StaleInstances::new(Arc::clone(liveness), Arc::clone(providers))
-                .aware_of(set_ups)
-                .with_schedulers(schedulers.clone()),
-        ),
+        Box::new(StaleInstances::new(
+            Arc::clone(liveness),
+            Arc::clone(providers),
+            set_ups,
+            schedulers.clone(),
+        )),
         Box::new(Breaker::new(Arc::clone(liveness), missing_instances.clone())),
         Box::new(LostNodes::new(Arc::clone(liveness), missing_instances.clone())),
         Box::new(scheduler::silences::Silences {
@@ -183,12 +184,13 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
             schedulers.clone(),
         )),
         Box::new(operation::restarter::Restarter::new(Arc::clone(providers), schedulers.clone())),
-        Box::new(
-            instance::orphan::orphans::Orphans::new(Arc::clone(liveness), Arc::clone(providers))
-                .with_unresolved_launches(unresolved_launches)
-                .with_missing_instances(missing_instances)
-                .with_schedulers(schedulers.clone()),
-        ),
+        Box::new(instance::orphan::orphans::Orphans::new(
+            Arc::clone(liveness),
+            Arc::clone(providers),
+            unresolved_launches,
+            missing_instances,
+            schedulers.clone(),
+        )),
         Box::new(announcer),
         Box::new(notify::observer_dispatcher::ObserverDispatcher::new(
             observers.clone(),

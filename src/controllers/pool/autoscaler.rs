@@ -56,13 +56,12 @@ struct UnavailableCounts {
 }
 
 impl Autoscaler {
-    pub(crate) fn new(metrics: Arc<Sources>, autoscalers: Autoscalers) -> Self {
-        Self { metrics, autoscalers, schedulers: Schedulers::default(), serving: Serving::new() }
-    }
-
-    /// Makes the controller use the demand that schedulers report.
-    pub(crate) fn with_schedulers(self, schedulers: Schedulers) -> Self {
-        Self { schedulers, ..self }
+    pub(crate) fn new(
+        metrics: Arc<Sources>,
+        autoscalers: Autoscalers,
+        schedulers: Schedulers,
+    ) -> Self {
+        Self { metrics, autoscalers, schedulers, serving: Serving::new() }
     }
 
     /// Queries the metrics of all pools concurrently, so that the delays of a slow metrics source

@@ -34,7 +34,7 @@ fn scale(world: &TestFleet, target: u32, hold_until_ms: u64) {
 }
 
 fn autoscaler(world: &TestFleet) -> Autoscaler {
-    Autoscaler::new(Arc::clone(&world.metrics), Autoscalers::default())
+    Autoscaler::new(Arc::clone(&world.metrics), Autoscalers::default(), Default::default())
 }
 
 /// Returns the proposals that one run of the autoscaler would make. The test's metrics sources
@@ -107,17 +107,17 @@ async fn paused_pool_is_neither_scaled_nor_repaired() {
     world.accept(pause(true));
     scale(&world, 4, 0);
     let occupancy = |world: &TestFleet| world.fleet().pool_counts("a").occupancy();
-    world.reconcile(&mut Provisioner::new(Arc::clone(&world.providers)));
+    world.reconcile(&mut Provisioner::new(Arc::clone(&world.providers), Default::default()));
     world.reconcile(&mut world.operations());
     assert_eq!(pass(&world), 0);
     assert_eq!(occupancy(&world), 3, "nothing may be launched");
     scale(&world, 1, 0);
-    world.reconcile(&mut ScaleDown::new(Arc::clone(&world.liveness)));
+    world.reconcile(&mut ScaleDown::new(Arc::clone(&world.liveness), Default::default()));
     world.reconcile(&mut world.operations());
     assert_eq!(world.node("m-i2").scheduling_state.to_string(), "active");
     world.accept(pause(false));
     scale(&world, 4, 0);
-    world.reconcile(&mut Provisioner::new(Arc::clone(&world.providers)));
+    world.reconcile(&mut Provisioner::new(Arc::clone(&world.providers), Default::default()));
     assert_eq!(occupancy(&world), 4);
     assert_eq!(world.events("pool-pause").len() + world.events("pool-resume").len(), 2);
 }
@@ -448,7 +448,8 @@ async fn panicking_custom_autoscaler_affects_only_its_pool() {
     let custom = |name| Arc::new(CustomAutoscaler(name)) as Arc<dyn navarch_scaling::Autoscaler>;
     let custom = [("a".to_owned(), custom("x-breaks")), ("b".to_owned(), custom("x-three"))];
     let autoscalers = Autoscalers::new(custom.into()).unwrap();
-    let mut autoscaler = Autoscaler::new(Arc::clone(&world.metrics), autoscalers);
+    let mut autoscaler =
+        Autoscaler::new(Arc::clone(&world.metrics), autoscalers, Default::default());
     let report = world.reconcile(&mut autoscaler);
     assert_eq!((report.steps, report.failed), (2, 0));
     let fleet = world.fleet();

@@ -46,7 +46,11 @@ fn report(world: &TestFleet, queue_depth: u32, ttl_ms: u64) {
 
 /// Runs the autoscaler once and returns the pool's target size and the reason for it.
 fn pass(world: &TestFleet) -> (u32, String) {
-    world.reconcile(&mut Autoscaler::new(Arc::clone(&world.metrics), Autoscalers::default()));
+    world.reconcile(&mut Autoscaler::new(
+        Arc::clone(&world.metrics),
+        Autoscalers::default(),
+        Default::default(),
+    ));
     let fleet = world.fleet();
     let pool = fleet.pool("a").unwrap();
     (pool.target, pool.reason.to_string())

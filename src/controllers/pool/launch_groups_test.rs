@@ -46,13 +46,14 @@ impl Fixture {
         change(&mut pool);
         let world = TestFleet::with_spec(spec(vec![pool]));
         let (slurm, all) = (Arc::new(ScriptedScheduler::default()), world.schedulers());
-        let autoscaler = Autoscaler::new(Arc::clone(&world.metrics), Autoscalers::default());
+        let autoscaler =
+            Autoscaler::new(Arc::clone(&world.metrics), Autoscalers::default(), all.clone());
         let providers = Arc::clone(&world.providers);
         let controllers: Vec<Box<dyn Controller>> = vec![
             Box::new(SchedulerNodes::new(Arc::new(slurm.notifiers()), all.clone())),
             Box::new(LaunchGroupController { providers, schedulers: all.clone() }),
-            Box::new(autoscaler.with_schedulers(all.clone())),
-            Box::new(ScaleDown::new(Arc::clone(&world.liveness)).with_schedulers(all.clone())),
+            Box::new(autoscaler),
+            Box::new(ScaleDown::new(Arc::clone(&world.liveness), all.clone())),
             Box::new(Operations { schedulers: all, ..world.operations() }),
         ];
         slurm.wait_for_nodes(&[4]);

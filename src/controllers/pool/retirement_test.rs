@@ -41,9 +41,13 @@ struct Loops {
 impl Loops {
     fn new(world: &TestFleet) -> Self {
         Self {
-            autoscaler: Autoscaler::new(Arc::clone(&world.metrics), Autoscalers::default()),
-            provisioner: Provisioner::new(Arc::clone(&world.providers)),
-            scale_down: ScaleDown::new(Arc::clone(&world.liveness)),
+            autoscaler: Autoscaler::new(
+                Arc::clone(&world.metrics),
+                Autoscalers::default(),
+                Default::default(),
+            ),
+            provisioner: Provisioner::new(Arc::clone(&world.providers), Default::default()),
+            scale_down: ScaleDown::new(Arc::clone(&world.liveness), Default::default()),
             operations: Operations { schedulers: world.schedulers(), ..world.operations() },
             drainer: world.drainer(),
             terminator: Terminator::new(Arc::clone(&world.providers), world.schedulers()),
@@ -132,7 +136,7 @@ async fn pool_removal_can_be_paused_and_cancelled() {
         Kind::PausePool(PausePool { pool, paused, ..PausePool::default() })
     };
     world.accept(pause(true));
-    let mut scale_down = ScaleDown::new(Arc::clone(&world.liveness));
+    let mut scale_down = ScaleDown::new(Arc::clone(&world.liveness), Default::default());
     assert_eq!(world.reconcile(&mut scale_down).steps, 0, "paused");
     world.accept(pause(false));
     world.reconcile(&mut scale_down);

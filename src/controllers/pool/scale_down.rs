@@ -41,13 +41,8 @@ struct Choice<'a> {
 }
 
 impl ScaleDown {
-    pub(crate) fn new(liveness: Arc<Liveness>) -> Self {
-        Self { liveness, schedulers: Schedulers::default(), drain_backoff: DrainBackoff::default() }
-    }
-
-    /// Makes the controller choose machines by the work that schedulers report.
-    pub(crate) fn with_schedulers(self, schedulers: Schedulers) -> Self {
-        Self { schedulers, ..self }
+    pub(crate) fn new(liveness: Arc<Liveness>, schedulers: Schedulers) -> Self {
+        Self { liveness, schedulers, drain_backoff: DrainBackoff::default() }
     }
 
     fn plan(&self, fleet: &FleetState, now_ms: u64) -> Vec<Kind> {

@@ -7,7 +7,7 @@ use super::*;
 use crate::testing::{TestFleet, pool, spec, words};
 
 fn planned(world: &TestFleet) -> Vec<String> {
-    let controller = ScaleDown::new(Arc::clone(&world.liveness));
+    let controller = ScaleDown::new(Arc::clone(&world.liveness), Default::default());
     words(&controller.plan(&world.fleet(), world.now_ms()))
 }
 
@@ -21,7 +21,7 @@ fn scale(world: &TestFleet, target: u32) {
 }
 
 fn pass(world: &TestFleet) {
-    world.reconcile(&mut ScaleDown::new(Arc::clone(&world.liveness)));
+    world.reconcile(&mut ScaleDown::new(Arc::clone(&world.liveness), Default::default()));
     world.reconcile(&mut world.operations());
 }
 

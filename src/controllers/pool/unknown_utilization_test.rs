@@ -51,7 +51,11 @@ async fn pool_shrinks_only_if_it_would_be_underused_even_with_all_unmeasured_nod
     #[case] target: u32,
 ) {
     let world = fleet(utilizations);
-    world.reconcile(&mut Autoscaler::new(Arc::clone(&world.metrics), Autoscalers::default()));
+    world.reconcile(&mut Autoscaler::new(
+        Arc::clone(&world.metrics),
+        Autoscalers::default(),
+        Default::default(),
+    ));
     let fleet = world.fleet();
     let pool = fleet.pool("a").unwrap();
     assert_eq!(pool.target, target, "{}", pool.reason);
@@ -92,7 +96,11 @@ async fn scale_down_decision_counts_a_busy_unhealthy_node_as_fully_utilized(
     let apply = navarch_proto::fleet::ApplyFleetSpec { spec: Some(spec), ..Default::default() };
     world.accept(Kind::ApplyFleetSpec(apply));
     world.report("m-i3", HealthStatus::Unhealthy, HealthStatus::Unknown);
-    world.reconcile(&mut Autoscaler::new(Arc::clone(&world.metrics), Autoscalers::default()));
+    world.reconcile(&mut Autoscaler::new(
+        Arc::clone(&world.metrics),
+        Autoscalers::default(),
+        Default::default(),
+    ));
     let fleet = world.fleet();
     let pool = fleet.pool("a").unwrap();
     assert_eq!(pool.target, target, "{}", pool.reason);
@@ -105,7 +113,11 @@ async fn scale_down_decision_counts_a_lost_node_as_fully_utilized() {
     world.heartbeat("m-i0", 0.0);
     let (node_id, node_revision) = ("m-i1".to_owned(), world.node("m-i1").revision.0);
     world.accept(Kind::DeclareLost(DeclareLost { node_id, node_revision, ..Default::default() }));
-    world.reconcile(&mut Autoscaler::new(Arc::clone(&world.metrics), Autoscalers::default()));
+    world.reconcile(&mut Autoscaler::new(
+        Arc::clone(&world.metrics),
+        Autoscalers::default(),
+        Default::default(),
+    ));
     let fleet = world.fleet();
     let pool = fleet.pool("a").unwrap();
     assert_eq!(pool.target, 2, "{}", pool.reason);

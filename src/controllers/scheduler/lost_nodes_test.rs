@@ -69,10 +69,19 @@ impl Fixture {
                 missing_instances: MissingInstances::default(),
                 schedulers: schedulers.clone(),
             }),
-            Box::new(
-                StaleInstances::new(liveness(), providers()).with_schedulers(schedulers.clone()),
-            ),
-            Box::new(Orphans::new(liveness(), providers()).with_schedulers(schedulers.clone())),
+            Box::new(StaleInstances::new(
+                liveness(),
+                providers(),
+                Default::default(),
+                schedulers.clone(),
+            )),
+            Box::new(Orphans::new(
+                liveness(),
+                providers(),
+                Default::default(),
+                Default::default(),
+                schedulers.clone(),
+            )),
             Box::new(Alerts::default().with_source(Box::new(schedulers.clone()))),
             Box::new(SchedulerNodes::new(Arc::new(self.slurm.notifiers()), schedulers)),
         ];

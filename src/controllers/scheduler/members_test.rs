@@ -101,8 +101,11 @@ async fn members_follow_the_partition_and_stay_while_the_scheduler_is_silent() {
     assert_eq!(racks.fleet.world.fleet().member_count("racks"), Some(10));
     let mut members = Members(racks.fleet.schedulers.clone());
     assert_eq!(racks.fleet.world.reconcile(&mut members).steps, 0);
-    let mut autoscaler =
-        Autoscaler::new(Arc::clone(&racks.fleet.world.metrics), Autoscalers::default());
+    let mut autoscaler = Autoscaler::new(
+        Arc::clone(&racks.fleet.world.metrics),
+        Autoscalers::default(),
+        Default::default(),
+    );
     assert_eq!(racks.fleet.world.reconcile(&mut autoscaler).failed, 0);
     racks.slurm.silence(true);
     racks.set_partitions("n0", &["other"]);
@@ -238,7 +241,8 @@ async fn scheduler_outage_holds_no_scale_down_of_an_external_pool() {
     racks.slurm.silence(true);
     racks.poll().await;
     let Fixture { world, schedulers, .. } = &racks.fleet;
-    let scale_down = crate::pool::scale_down::ScaleDown::new(Arc::clone(&world.liveness));
-    world.reconcile(&mut scale_down.with_schedulers(schedulers.clone()));
+    let mut scale_down =
+        crate::pool::scale_down::ScaleDown::new(Arc::clone(&world.liveness), schedulers.clone());
+    world.reconcile(&mut scale_down);
     assert_eq!(&*world.fleet().pool("racks").unwrap().scale_down_held, "");
 }

@@ -92,7 +92,10 @@ async fn pool_with_a_provider_neither_launches_nor_terminates_below_repair_mode(
     for mode in ["observe", "cordon"] {
         let mut fleet = Fixture::new().await;
         fleet.configure(|spec| mode.clone_into(&mut spec.pools[0].mode));
-        fleet.controllers.push(Box::new(Provisioner::new(Arc::clone(&fleet.world.providers))));
+        fleet.controllers.push(Box::new(Provisioner::new(
+            Arc::clone(&fleet.world.providers),
+            Default::default(),
+        )));
         fleet.event(NODE, xid(79, "replace", "m-i1-gpu0")).await;
         fleet.scale(7);
         fleet.run(HOUR).await;

@@ -103,8 +103,8 @@ async fn repair_that_stops_no_live_replica_does_not_wait(#[case] action: &str, #
 #[tokio::test(flavor = "current_thread")]
 async fn scale_down_keeps_the_machines_of_replicas() {
     let mut cluster = Cluster::with_replicas(Vec::new(), &[]).await;
-    let scale_down = ScaleDown::new(Arc::clone(&cluster.fleet.world.liveness));
-    let scale_down = scale_down.with_schedulers(cluster.fleet.schedulers.clone());
+    let scale_down =
+        ScaleDown::new(Arc::clone(&cluster.fleet.world.liveness), cluster.fleet.schedulers.clone());
     cluster.fleet.controllers.retain(|one| one.name() != scale_down.name());
     cluster.fleet.controllers.push(Box::new(scale_down));
     cluster.calls_within(10, "").await;

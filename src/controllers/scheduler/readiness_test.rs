@@ -65,10 +65,11 @@ impl Fixture {
     /// state.
     fn change_leader(&mut self) {
         let (fleet, schedulers) = (&self.fleet, Schedulers::default());
-        let autoscaler = Autoscaler::new(Arc::clone(&fleet.metrics), Autoscalers::default());
+        let autoscaler =
+            Autoscaler::new(Arc::clone(&fleet.metrics), Autoscalers::default(), schedulers.clone());
         self.controllers = vec![
             Box::new(SchedulerNodes::new(Arc::new(self.slurm.notifiers()), schedulers.clone())),
-            Box::new(autoscaler.with_schedulers(schedulers.clone())),
+            Box::new(autoscaler),
             Box::new(Operations {
                 providers: Arc::clone(&fleet.providers),
                 liveness: Arc::clone(&fleet.liveness),

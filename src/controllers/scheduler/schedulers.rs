@@ -37,6 +37,7 @@ pub(crate) enum SchedulerAnswer {
     Fresh(Arc<SchedulerView>),
 }
 
+#[cfg(test)]
 impl Default for Schedulers {
     fn default() -> Self {
         Self::new(Arc::default())

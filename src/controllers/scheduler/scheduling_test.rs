@@ -49,10 +49,9 @@ pub(super) fn world(count: u32, drain_deadline_ms: u64) -> Fixture {
     }
     let world = Fixture {
         nodes: SchedulerNodes::new(Arc::new(slurm.notifiers()), schedulers.clone()),
-        scale_down: ScaleDown::new(Arc::clone(&fleet.liveness)).with_schedulers(schedulers.clone()),
+        scale_down: ScaleDown::new(Arc::clone(&fleet.liveness), schedulers.clone()),
         operations: Operations { schedulers: schedulers.clone(), ..fleet.operations() },
-        autoscaler: Autoscaler::new(Arc::clone(&fleet.metrics), Autoscalers::default())
-            .with_schedulers(schedulers),
+        autoscaler: Autoscaler::new(Arc::clone(&fleet.metrics), Autoscalers::default(), schedulers),
         fleet,
         slurm,
     };

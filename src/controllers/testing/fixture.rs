@@ -79,7 +79,7 @@ impl Fixture {
             (|| Arc::clone(&world.providers), || Arc::clone(&world.liveness));
         let controllers: Vec<Box<dyn Controller>> = vec![
             Box::new(Breaker::new(liveness(), MissingInstances::default())),
-            Box::new(ScaleDown::new(liveness())),
+            Box::new(ScaleDown::new(liveness(), Default::default())),
             Box::new(Rollouts(liveness())),
             Box::new(Operations {
                 providers: providers(),

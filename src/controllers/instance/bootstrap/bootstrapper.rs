@@ -68,22 +68,22 @@ enum Answer {
 }
 
 impl Bootstrapper {
-    pub(crate) fn new(providers: Arc<Providers>, access: Arc<SshAccess>, set_ups: SetUps) -> Self {
+    pub(crate) fn new(
+        providers: Arc<Providers>,
+        access: Arc<SshAccess>,
+        set_ups: SetUps,
+        schedulers: Schedulers,
+    ) -> Self {
         Self {
             providers,
             access,
             set_ups,
-            schedulers: Schedulers::default(),
+            schedulers,
             machines: BTreeMap::new(),
             failed: BTreeMap::new(),
             calls: FuturesUnordered::new(),
             busy: BTreeMap::new(),
         }
-    }
-
-    /// Makes the controller keep a machine on which a scheduler has already started work.
-    pub(crate) fn with_schedulers(self, schedulers: Schedulers) -> Self {
-        Self { schedulers, ..self }
     }
 
     /// Starts tracking new machines and drops those that are gone. A machine whose agent has

@@ -102,16 +102,24 @@ impl Fixture {
     fn of(world: TestFleet) -> Self {
         let (machines, set_ups) = (Arc::<Machines>::default(), SetUps::default());
         let access = SshAccess::by(Arc::clone(&machines) as _, || "http://n:1".to_owned());
-        let bootstrapper =
-            Bootstrapper::new(Arc::clone(&world.providers), Arc::new(access), set_ups.clone());
+        let bootstrapper = Bootstrapper::new(
+            Arc::clone(&world.providers),
+            Arc::new(access),
+            set_ups.clone(),
+            Default::default(),
+        );
         world.cloud().set_address("10.0.0.1");
         Self { world, machines, set_ups, bootstrapper }
     }
 
     fn stale_instances(&self) -> StaleInstances {
         let TestFleet { liveness, providers, .. } = &self.world;
-        StaleInstances::new(Arc::clone(liveness), Arc::clone(providers))
-            .aware_of(self.set_ups.clone())
+        StaleInstances::new(
+            Arc::clone(liveness),
+            Arc::clone(providers),
+            self.set_ups.clone(),
+            Default::default(),
+        )
     }
 
     fn pass(&mut self) -> Report {
@@ -325,7 +333,8 @@ async fn registration_timeout_starts_after_last_setup_command() {
 async fn setup_is_skipped_for_simulated_machines() {
     let pool = PoolSpec { min_nodes: 1, ..with_commands("a", &["one"]) };
     let mut fixture = Fixture::of(fleet_at("fake", pool));
-    let mut provisioner = Provisioner::new(Arc::clone(&fixture.world.providers));
+    let mut provisioner =
+        Provisioner::new(Arc::clone(&fixture.world.providers), Default::default());
     assert_eq!(fixture.world.reconcile(&mut provisioner).steps, 2);
     fixture.world.cloud().take_calls();
     fixture.run(3).await;

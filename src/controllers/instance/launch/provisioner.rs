@@ -66,22 +66,17 @@ struct LaunchError {
 }
 
 impl Provisioner {
-    pub(crate) fn new(providers: Arc<Providers>) -> Self {
+    pub(crate) fn new(providers: Arc<Providers>, unresolved_launches: UnresolvedLaunches) -> Self {
         let retries = Retries::with_rng(providers.rng().clone());
         Self {
             providers,
             calls: InFlightCalls::new(),
             retries,
-            unresolved_launches: UnresolvedLaunches::default(),
+            unresolved_launches,
             sent: SentLaunches::default(),
             earlier_cluster: EarlierCluster::default(),
             launch_errors: BTreeMap::new(),
         }
-    }
-
-    /// Makes the provisioner share its unconfirmed launch requests with other controllers.
-    pub(crate) fn with_unresolved_launches(self, unresolved_launches: UnresolvedLaunches) -> Self {
-        Self { unresolved_launches, ..self }
     }
 
     /// Withdraws surplus launch requests and commits new ones for pools that are below their

@@ -25,7 +25,7 @@ fn refused(error: fn(String) -> ProviderError) -> LaunchResponse {
 /// run waits for slow provider calls.
 fn spawn(world: &TestFleet) -> tokio::task::JoinHandle<()> {
     let (leader, clock) = (world.leader(NAME), world.store.clock().clone());
-    let mut provisioner = Provisioner::new(Arc::clone(&world.providers));
+    let mut provisioner = Provisioner::new(Arc::clone(&world.providers), Default::default());
     tokio::spawn(async move {
         loop {
             provisioner.reconcile(&leader).await;
@@ -78,7 +78,7 @@ async fn rate_limited_launch_request_is_withdrawn_after_scale_down() {
     let retry_after = Duration::from_secs(5);
     let limited = ProviderError::RateLimited { message: "slow down".to_owned(), retry_after };
     world.cloud().script_launches([LaunchResponse::Refused(limited)]);
-    let mut provisioner = Provisioner::new(Arc::clone(&world.providers));
+    let mut provisioner = Provisioner::new(Arc::clone(&world.providers), Default::default());
     world.accept(scale(1));
     world.reconcile(&mut provisioner);
     assert_eq!(launches(&world), 1);
@@ -98,10 +98,14 @@ async fn new_leader_looks_up_surplus_pending_launches_at_the_provider_instead_of
     world.accept(scale(1));
     world.new_session();
     let unresolved = UnresolvedLaunches::default();
-    let mut provisioner =
-        Provisioner::new(Arc::clone(&world.providers)).with_unresolved_launches(unresolved.clone());
-    let mut orphans = Orphans::new(Arc::clone(&world.liveness), Arc::clone(&world.providers))
-        .with_unresolved_launches(unresolved);
+    let mut provisioner = Provisioner::new(Arc::clone(&world.providers), unresolved.clone());
+    let mut orphans = Orphans::new(
+        Arc::clone(&world.liveness),
+        Arc::clone(&world.providers),
+        unresolved,
+        Default::default(),
+        Default::default(),
+    );
     // The previous leader had sent the launch request for `i2`, but not the request for `i3`.
     let listed = |id: &str| {
         let labels = [(labels::CLUSTER, "cluster-1"), (labels::INSTANCE, id)];
@@ -137,7 +141,8 @@ async fn provider_is_searched_for_the_machine_if_it_refuses_the_retry_of_an_unco
                 let listed = Machine { labels, ..machine("m-1", MachineState::Running) };
                 world.cloud().list_from_now(vec![listed]);
             }
-            let mut provisioner = Provisioner::new(Arc::clone(&world.providers));
+            let mut provisioner =
+                Provisioner::new(Arc::clone(&world.providers), Default::default());
             world.reconcile(&mut provisioner);
             world.advance(2).await;
             world.reconcile(&mut provisioner);
@@ -158,7 +163,7 @@ async fn unconfirmed_launch_is_not_marked_failed_while_the_providers_machine_lis
     world.cloud().list_from_now(Vec::new());
     let errors = [ProviderError::Ambiguous, ProviderError::Quota, ProviderError::Quota];
     world.cloud().script_launches(errors.map(refused));
-    let mut provisioner = Provisioner::new(Arc::clone(&world.providers));
+    let mut provisioner = Provisioner::new(Arc::clone(&world.providers), Default::default());
     for (seconds, expected) in [(0, "provisioning"), (55, "provisioning"), (5, "failed")] {
         world.advance(seconds).await;
         world.reconcile(&mut provisioner);
@@ -178,7 +183,7 @@ async fn listing_lag_counts_from_the_last_attempt_that_may_have_launched_a_machi
     world.cloud().list_from_now(Vec::new());
     world.cloud().script_launches((0..2).map(|_| refused(ProviderError::Ambiguous)));
     world.cloud().script_launches((0..2).map(|_| refused(ProviderError::Quota)));
-    let mut provisioner = Provisioner::new(Arc::clone(&world.providers));
+    let mut provisioner = Provisioner::new(Arc::clone(&world.providers), Default::default());
     for (seconds, is_live) in [(0, true), (100, true), (30, true), (35, false)] {
         world.advance(seconds).await;
         world.reconcile(&mut provisioner);
@@ -194,10 +199,14 @@ async fn launch_is_not_abandoned_until_the_machine_of_its_last_retry_would_be_li
     world.cloud().list_from_now(Vec::new());
     world.cloud().script_launches((0..2).map(|_| refused(ProviderError::Ambiguous)));
     let unresolved = UnresolvedLaunches::default();
-    let mut provisioner =
-        Provisioner::new(Arc::clone(&world.providers)).with_unresolved_launches(unresolved.clone());
-    let mut orphans = Orphans::new(Arc::clone(&world.liveness), Arc::clone(&world.providers))
-        .with_unresolved_launches(unresolved);
+    let mut provisioner = Provisioner::new(Arc::clone(&world.providers), unresolved.clone());
+    let mut orphans = Orphans::new(
+        Arc::clone(&world.liveness),
+        Arc::clone(&world.providers),
+        unresolved,
+        Default::default(),
+        Default::default(),
+    );
     world.reconcile(&mut provisioner);
     world.advance(400).await;
     world.reconcile(&mut orphans);

@@ -25,7 +25,7 @@ fn states(world: &TestFleet) -> Vec<String> {
 #[tokio::test(flavor = "current_thread")]
 async fn provisioner_launches_exactly_one_machine_for_each_instance_that_the_pool_lacks() {
     let world = TestFleet::new(vec![pool("a", 3, 5)]);
-    let mut provisioner = Provisioner::new(Arc::clone(&world.providers));
+    let mut provisioner = Provisioner::new(Arc::clone(&world.providers), Default::default());
     let report = world.reconcile(&mut provisioner);
     assert_eq!((report.steps, report.failed), (6, 0), "3 launch requests and 3 recorded launches");
     assert_eq!(states(&world), ["pending_registration"; 3]);
@@ -38,7 +38,7 @@ async fn provisioner_launches_exactly_one_machine_for_each_instance_that_the_poo
 async fn launch_with_unknown_outcome_is_retried_with_the_original_idempotency_key_and_body() {
     let world = TestFleet::new(vec![pool("a", 1, 5)]);
     world.cloud().script_launches((0..9).map(|_| ambiguous()));
-    let mut provisioner = Provisioner::new(Arc::clone(&world.providers));
+    let mut provisioner = Provisioner::new(Arc::clone(&world.providers), Default::default());
     let mut sent_s = Vec::new();
     let mut sent = Vec::new();
     for second in 0..400 {
@@ -70,10 +70,10 @@ async fn launch_with_unknown_outcome_is_retried_with_the_original_idempotency_ke
 async fn new_leader_resends_pending_launch_request_unchanged() {
     let mut world = TestFleet::new(vec![pool("a", 1, 5)]);
     world.cloud().script_launches([ambiguous()]);
-    world.reconcile(&mut Provisioner::new(Arc::clone(&world.providers)));
+    world.reconcile(&mut Provisioner::new(Arc::clone(&world.providers), Default::default()));
     let first = orders(world.cloud().take_calls());
     world.new_session();
-    world.reconcile(&mut Provisioner::new(Arc::clone(&world.providers)));
+    world.reconcile(&mut Provisioner::new(Arc::clone(&world.providers), Default::default()));
     assert_eq!(orders(world.cloud().take_calls()), first);
     assert_eq!(states(&world), ["pending_registration"]);
 }
@@ -85,7 +85,7 @@ async fn non_retryable_provider_refusal_fails_the_launch_and_next_launch_gets_a_
         let world = TestFleet::new(vec![pool("a", 1, 5)]);
         world.advance(1).await;
         world.cloud().script_launches([LaunchResponse::Refused(error("no".to_owned()))]);
-        let mut provisioner = Provisioner::new(Arc::clone(&world.providers));
+        let mut provisioner = Provisioner::new(Arc::clone(&world.providers), Default::default());
         for second in 0..30 {
             world.reconcile(&mut provisioner);
             assert_eq!(states(&world), ["failed"], "{second} s");
@@ -120,7 +120,7 @@ async fn launch_falls_back_to_next_provider_on_authorization_or_connection_error
             world.clouds[name].script_launches((0..times).map(|_| refused()));
             format!("{name} cannot launch h100-8x in \"eu\" now: ")
         });
-        let mut provisioner = Provisioner::new(Arc::clone(&world.providers));
+        let mut provisioner = Provisioner::new(Arc::clone(&world.providers), Default::default());
         let mut held = String::new();
         // The loop allows for two attempts at each of two providers, with five-second delays plus
         // jitter.
@@ -147,7 +147,7 @@ async fn launch_with_unknown_outcome_stays_pending_if_its_retry_is_rejected_as_u
     world.advance(1).await;
     let refused = || LaunchResponse::Refused(ProviderError::Unauthorized("key expired".to_owned()));
     world.cloud().script_launches([ambiguous(), refused(), refused()]);
-    let mut provisioner = Provisioner::new(Arc::clone(&world.providers));
+    let mut provisioner = Provisioner::new(Arc::clone(&world.providers), Default::default());
     for _ in 0..9 {
         world.reconcile(&mut provisioner);
         assert_eq!(states(&world), ["provisioning"]);
@@ -173,7 +173,7 @@ async fn launch_retry_waits_for_the_retry_after_delay_from_the_provider() {
     let retry_after = Duration::from_secs(20);
     let limited = ProviderError::RateLimited { message: "slow".to_owned(), retry_after };
     world.cloud().script_launches([LaunchResponse::Refused(limited)]);
-    let mut provisioner = Provisioner::new(Arc::clone(&world.providers));
+    let mut provisioner = Provisioner::new(Arc::clone(&world.providers), Default::default());
     for _ in 0..20 {
         world.reconcile(&mut provisioner);
         world.advance(1).await;
@@ -194,7 +194,8 @@ async fn launch_that_returns_terminated_machine_fails_instance() {
     for (state, expected, occupancy) in table {
         let world = TestFleet::new(vec![pool("a", 1, 5)]);
         world.cloud().script_launches([LaunchResponse::Launched(state)]);
-        let report = world.reconcile(&mut Provisioner::new(Arc::clone(&world.providers)));
+        let report = world
+            .reconcile(&mut Provisioner::new(Arc::clone(&world.providers), Default::default()));
         assert_eq!((states(&world), report.failed), (vec![expected.to_owned()], 0), "{state}");
         assert_eq!(world.fleet().pool_counts("a").occupancy(), occupancy, "{state}");
     }
@@ -208,7 +209,7 @@ async fn provisioner_stops_requesting_launches_after_a_raft_write_with_unknown_o
     }
     let world = TestFleet::with_spec(spec);
     world.group.group.fault([LocalFault::DropAnswer]);
-    let mut provisioner = Provisioner::new(Arc::clone(&world.providers));
+    let mut provisioner = Provisioner::new(Arc::clone(&world.providers), Default::default());
     world.reconcile(&mut provisioner);
     assert_eq!(
         world.fleet().instance_count(),
@@ -228,7 +229,7 @@ async fn launch_with_unknown_outcome_is_not_resent_to_non_idempotent_provider() 
         retry_after: Duration::from_secs(1),
     };
     world.cloud().script_launches([ambiguous(), LaunchResponse::Refused(busy)]);
-    let mut provisioner = Provisioner::new(Arc::clone(&world.providers));
+    let mut provisioner = Provisioner::new(Arc::clone(&world.providers), Default::default());
     world.advance(1).await;
     for _ in 0..60 {
         world.reconcile(&mut provisioner);
@@ -242,7 +243,7 @@ async fn launch_with_unknown_outcome_is_not_resent_to_non_idempotent_provider() 
     assert_eq!(states(&world), ["provisioning", "pending_registration"]);
     world.new_session();
     world.advance(60).await;
-    world.reconcile(&mut Provisioner::new(Arc::clone(&world.providers)));
+    world.reconcile(&mut Provisioner::new(Arc::clone(&world.providers), Default::default()));
     assert!(world.cloud().take_calls().is_empty(), "the previous leader may have sent the request");
 }
 
@@ -251,7 +252,7 @@ async fn leader_without_confirmed_lease_launches_nothing() {
     let world = TestFleet::new(vec![pool("a", 1, 5)]);
     world.order("i1", "a");
     world.group.group.cut_off(ReplicaId(1));
-    let mut provisioner = Provisioner::new(Arc::clone(&world.providers));
+    let mut provisioner = Provisioner::new(Arc::clone(&world.providers), Default::default());
     let report = world.reconcile(&mut provisioner);
     assert_eq!((report.failed, world.cloud().take_calls()), (1, vec![]));
     world.group.group.reconnect(ReplicaId(1));
@@ -267,7 +268,7 @@ async fn hung_provider_does_not_block_launches_at_other_providers() {
     let world = TestFleet::new(vec![pool("a", 40, 40), other]);
     let late = Duration::from_secs(60);
     world.cloud().script_launches((0..40).map(|_| LaunchResponse::Late(late)));
-    let provisioner = Provisioner::new(Arc::clone(&world.providers));
+    let provisioner = Provisioner::new(Arc::clone(&world.providers), Default::default());
     let leader = world.leader(NAME);
     let running = tokio::spawn(async move {
         let mut provisioner = provisioner;
@@ -294,7 +295,7 @@ async fn launch_is_retried_with_backoff_if_the_providers_response_cannot_be_writ
     let world = TestFleet::new(vec![pool("a", 1, 5)]);
     world.order("i1", "a");
     world.group.group.fault([LocalFault::Refuse]);
-    let mut provisioner = Provisioner::new(Arc::clone(&world.providers));
+    let mut provisioner = Provisioner::new(Arc::clone(&world.providers), Default::default());
     assert_eq!(world.reconcile(&mut provisioner).failed, 1);
     world.reconcile(&mut provisioner);
     assert_eq!(world.cloud().take_calls().len(), 1);
@@ -306,7 +307,7 @@ async fn launch_is_retried_with_backoff_if_the_providers_response_cannot_be_writ
 #[tokio::test(flavor = "current_thread")]
 async fn provisioner_polls_faster_while_launches_are_pending() {
     let world = TestFleet::new(vec![pool("a", 0, 5)]);
-    let provisioner = Provisioner::new(Arc::clone(&world.providers));
+    let provisioner = Provisioner::new(Arc::clone(&world.providers), Default::default());
     let period = || provisioner.period(&world.fleet(), world.now_ms());
     assert_eq!(period(), IDLE_PERIOD);
     world.order("i1", "a");
@@ -344,7 +345,7 @@ async fn cost_and_availability_strategies_choose_provider_by_its_listed_price_an
         let world = TestFleet::new(vec![pool]);
         world.clouds["cloud"].offering(cloud.0, cloud.1);
         world.clouds["other"].offering(other.0, other.1);
-        world.reconcile(&mut Provisioner::new(Arc::clone(&world.providers)));
+        world.reconcile(&mut Provisioner::new(Arc::clone(&world.providers), Default::default()));
         let fleet = world.fleet();
         let ordered: Vec<_> = fleet.instances().map(|one| one.provider.to_string()).collect();
         assert_eq!(ordered, [expected], "{strategy}");

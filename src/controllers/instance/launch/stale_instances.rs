@@ -33,23 +33,13 @@ pub(crate) struct StaleInstances {
 }
 
 impl StaleInstances {
-    pub(crate) fn new(liveness: Arc<Liveness>, providers: Arc<Providers>) -> Self {
-        Self {
-            liveness,
-            boot_watch: BootWatch::new(providers),
-            set_ups: SetUps::default(),
-            schedulers: Schedulers::default(),
-        }
-    }
-
-    /// Makes the controller wait for machines whose setup is still in progress.
-    pub(crate) fn aware_of(self, set_ups: SetUps) -> Self {
-        Self { set_ups, ..self }
-    }
-
-    /// Makes the controller keep machines on which a scheduler is running work.
-    pub(crate) fn with_schedulers(self, schedulers: Schedulers) -> Self {
-        Self { schedulers, ..self }
+    pub(crate) fn new(
+        liveness: Arc<Liveness>,
+        providers: Arc<Providers>,
+        set_ups: SetUps,
+        schedulers: Schedulers,
+    ) -> Self {
+        Self { liveness, boot_watch: BootWatch::new(providers), set_ups, schedulers }
     }
 
     /// Returns the time on the replicated clock at which the instance times out. Returns `None`

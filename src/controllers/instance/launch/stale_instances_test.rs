@@ -8,7 +8,12 @@ use crate::{
 };
 
 fn controller(world: &TestFleet) -> StaleInstances {
-    StaleInstances::new(Arc::clone(&world.liveness), Arc::clone(&world.providers))
+    StaleInstances::new(
+        Arc::clone(&world.liveness),
+        Arc::clone(&world.providers),
+        Default::default(),
+        Default::default(),
+    )
 }
 
 /// Returns a fleet with the launched instance `i1`.
@@ -90,7 +95,7 @@ async fn machine_that_boots_instantly_but_never_registers_fails_exactly_at_regis
     let world = TestFleet::new(vec![pool("a", 1, 5)]);
     world.order("i1", "a");
     world.cloud().script_launches([LaunchResponse::Launched(MachineState::Running)]);
-    world.reconcile(&mut Provisioner::new(Arc::clone(&world.providers)));
+    world.reconcile(&mut Provisioner::new(Arc::clone(&world.providers), Default::default()));
     world.advance(599).await;
     assert_eq!(world.reconcile(&mut controller(&world)).steps, 0);
     world.advance(1).await;

@@ -87,32 +87,23 @@ impl SweepState {
 }
 
 impl Orphans {
-    pub(crate) fn new(liveness: Arc<Liveness>, providers: Arc<Providers>) -> Self {
+    pub(crate) fn new(
+        liveness: Arc<Liveness>,
+        providers: Arc<Providers>,
+        unresolved_launches: UnresolvedLaunches,
+        missing_instances: MissingInstances,
+        schedulers: Schedulers,
+    ) -> Self {
         Self {
             liveness,
             providers,
-            unresolved_launches: UnresolvedLaunches::default(),
-            missing_instances: MissingInstances::default(),
-            schedulers: Schedulers::default(),
+            unresolved_launches,
+            missing_instances,
+            schedulers,
             under_way: FuturesUnordered::new(),
             listing_providers: BTreeSet::new(),
             known: BTreeMap::new(),
         }
-    }
-
-    /// Shares the provisioner's record of unconfirmed launch requests with this controller.
-    pub(crate) fn with_unresolved_launches(self, unresolved_launches: UnresolvedLaunches) -> Self {
-        Self { unresolved_launches, ..self }
-    }
-
-    /// Makes the controller publish instances that are absent from listings to `missing_instances`.
-    pub(crate) fn with_missing_instances(self, missing_instances: MissingInstances) -> Self {
-        Self { missing_instances, ..self }
-    }
-
-    /// Makes the controller keep orphaned machines on which a scheduler is running work.
-    pub(crate) fn with_schedulers(self, schedulers: Schedulers) -> Self {
-        Self { schedulers, ..self }
     }
 
     fn describe_kept(&self) -> String {

@@ -18,7 +18,13 @@ pub(super) fn listed(world: &TestFleet, id: &str, labels: &[(&str, &str)]) -> Ma
 }
 
 pub(super) fn orphans(world: &TestFleet) -> Orphans {
-    Orphans::new(Arc::clone(&world.liveness), Arc::clone(&world.providers))
+    Orphans::new(
+        Arc::clone(&world.liveness),
+        Arc::clone(&world.providers),
+        Default::default(),
+        Default::default(),
+        Default::default(),
+    )
 }
 
 /// Runs the orphans controller immediately, then `times` more times, 70 seconds apart.

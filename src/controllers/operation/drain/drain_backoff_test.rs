@@ -59,7 +59,7 @@ async fn delay_before_the_next_drain_doubles_each_time_the_workload_scheduler_re
 #[tokio::test(flavor = "current_thread")]
 async fn scale_down_picks_another_node_after_the_workload_scheduler_refuses_a_drain() {
     let world = world();
-    let mut scale_down = ScaleDown::new(std::sync::Arc::clone(&world.liveness));
+    let mut scale_down = ScaleDown::new(std::sync::Arc::clone(&world.liveness), Default::default());
     let scale =
         ScalePool { pool: "a".to_owned(), target: 1, hold_until_ms: 0, ..Default::default() };
     world.accept(Kind::ScalePool(scale));
