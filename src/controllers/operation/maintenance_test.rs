@@ -6,9 +6,9 @@ use navarch_fleet::InstanceState;
 use navarch_proto::{
     api::{HealthStatus::Unhealthy, NodeStatus},
     fleet::{
-        CancelOperation, CordonNode, CreateOperation, PausePool, RecordSchedulerNodes,
-        RejectionCode, SchedulerNodeRecord, SetPoolTarget, TerminateInstance, UncordonNode,
-        proposal::Kind,
+        AdvanceOperation, CancelOperation, CordonNode, CreateOperation, PausePool,
+        RecordSchedulerNodes, RejectionCode, SchedulerNodeRecord, SetPoolTarget, TerminateInstance,
+        UncordonNode, advance_operation::Change, proposal::Kind,
     },
 };
 use navarch_provider::ProviderError;
@@ -68,6 +68,26 @@ async fn machine_in_maintenance_is_kept_despite_missing_driver_and_missed_heartb
     fleet.find(NODE).await;
     fleet.report(NODE, vec![]).await;
     assert_eq!(fleet.progress(NODE), "none");
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn every_replica_rejects_the_drain_of_a_faulty_node_in_maintenance() {
+    let mut fleet = Fixture::new().await;
+    fleet.cordon(NODE, 0);
+    fleet.event(NODE, xid(119, "reset-gpu", "m-i1-gpu0")).await;
+    let drain = || {
+        Kind::AdvanceOperation(AdvanceOperation {
+            operation_id: fleet.operation(NODE).unwrap().id.0,
+            node_id: NODE.to_owned(),
+            step: "drain".to_owned(),
+            change: Change::Start.into(),
+            node_revision: fleet.world.node(NODE).revision.0,
+            ..AdvanceOperation::default()
+        })
+    };
+    fleet.world.reject(drain());
+    end_cordon(&fleet, NODE);
+    fleet.world.accept(drain());
 }
 
 #[tokio::test(flavor = "current_thread")]
