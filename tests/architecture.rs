@@ -71,7 +71,7 @@ const ALLOWED: &[(&str, &[&str])] = &[
     ("notify", &["config", "outbound", "scheduler"]),
     ("provider", &["config", "outbound", "agent-protocol"]),
     ("rollout", &["config", "provider"]),
-    ("scaling", &["config", "outbound", "store"]),
+    ("scaling", &["config", "outbound", "provider", "store"]),
     (
         "server",
         &[

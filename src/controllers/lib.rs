@@ -67,7 +67,7 @@ use self::{
     },
     keyed_calls::BusyKeys,
     node::lost_nodes::LostNodes,
-    pool::missing_metrics::MissingMetrics,
+    pool::{missing_metrics::MissingMetrics, unused_reservations::UnusedReservations},
     scheduler::{scheduler_nodes, schedulers::Schedulers},
 };
 pub use self::{
@@ -204,6 +204,7 @@ pub fn all(parts: &ControllerParts) -> Vec<Box<dyn Controller>> {
                 .with_source(Box::new(scheduler::problems::SchedulerProblems(schedulers.clone())))
                 .with_source(Box::new(undelivered_notices))
                 .with_source(Box::new(MissingMetrics(autoscalers.clone())))
+                .with_source(Box::new(UnusedReservations(Arc::clone(providers))))
                 .with_source(Box::<navarch_health::HealthEvaluator>::default())
                 .with_source(Box::new(operation::waits::Waits(schedulers.clone())))
                 .with_source(Box::new(scheduler::conflicts::Conflicts(schedulers.clone())))

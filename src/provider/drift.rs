@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use navarch_config::ProviderType;
-use navarch_fleet::{FleetState, Instance, machine_settings};
+use navarch_fleet::{FleetState, Instance, machine_settings, market_of};
 use navarch_proto::fleet::{FleetSpec, PoolProvider, PoolSpec, ProviderSpec};
 
 use super::catalogue::{provider_type, type_of};
@@ -73,8 +73,8 @@ pub struct Drift<'a> {
     fleet: &'a FleetState,
     spec: &'a FleetSpec,
     pool: &'a PoolSpec,
-    /// The name, instance types and regions of each of the pool's providers.
-    entries: Vec<(&'a str, Vec<String>, &'a [String])>,
+    /// Each of the pool's provider entries, with its instance types and regions.
+    entries: Vec<(&'a PoolProvider, Vec<String>, &'a [String])>,
 }
 
 impl<'a> Drift<'a> {
@@ -85,7 +85,7 @@ impl<'a> Drift<'a> {
         let entries = pool.providers.iter().filter_map(|entry| {
             let provider = spec.providers.iter().find(|one| one.name == entry.name)?;
             let types = known_types(entry, instance_type(pool, entry, provider).ok()?, 0);
-            Some((&*entry.name, types, regions(pool, entry, provider)))
+            Some((entry, types, regions(pool, entry, provider)))
         });
         Some(Self { fleet, spec, pool, entries: entries.collect() })
     }
@@ -108,6 +108,12 @@ impl<'a> Drift<'a> {
 
     /// Returns whether the pool's configuration allows the machine's provider, type and location.
     pub fn is_placed(&self, instance: &Instance) -> bool {
+        self.entry_of(instance).is_some()
+    }
+
+    /// Returns the provider entry that allows the machine. Of several, it prefers the one with the
+    /// machine's reservation and market.
+    pub fn entry_of(&self, instance: &Instance) -> Option<&'a PoolProvider> {
         // An empty region or zone in the configuration lets the provider choose, so it matches any
         // location.
         let allows = |names: &[String], name: &str| {
@@ -127,11 +133,15 @@ impl<'a> Drift<'a> {
             *place.instance_type == **name
                 || instance.adopted && name.strip_suffix(SPOT) == Some(&*place.instance_type)
         };
-        self.entries.iter().any(|(provider, types, regions)| {
-            place.provider.as_str() == *provider
+        let allowing = self.entries.iter().filter(|(entry, types, regions)| {
+            place.provider.as_str() == entry.name
                 && types.iter().any(is_type)
                 && allows(regions, &region)
                 && allows(&self.pool.zones, &zone)
+        });
+        allowing.map(|(entry, ..)| *entry).min_by_key(|entry| {
+            let market = market_of(&entry.market, &entry.reservation);
+            (*entry.reservation != *instance.reservation, market != instance.billed_as().1)
         })
     }
 

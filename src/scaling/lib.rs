@@ -13,7 +13,7 @@
 //! | `decision` | [`Decision`]: the target, the effective limits, and the reason |
 //! | `plan` | [`plan_target`]: applies holds and cooldowns to a decision |
 //! | `spare_choice` | selects spares by their location in the network |
-//! | `surplus`, `scale_down` | select the machines to remove when a pool is above its target |
+//! | `surplus`, `preference`, `scale_down` | select the machines to remove when a pool is above its target |
 //! | `launch_hold` | why a pool's launches are on hold, as text and as a metric label |
 //! | `inputs` | records the inputs of a decision for the log |
 //! | `demand`, `reactive`, `queue`, `scheduled`, `predictive`, `composite` | one strategy each |
@@ -38,6 +38,7 @@ pub mod metrics_source;
 mod needs;
 mod plan;
 mod predictive;
+mod preference;
 mod queue;
 mod reactive;
 mod scale_down;

@@ -40,6 +40,8 @@ pub struct ScaleDownPlan<'a> {
     silent: BTreeSet<&'a str>,
     /// The instances that are draining because their cloud is about to take them away.
     reclaimed: BTreeSet<&'a str>,
+    /// The instances that are drained for a fault anyway.
+    broken: BTreeSet<&'a str>,
     /// The instances that are paid for in advance, and so go last.
     prepaid: BTreeSet<&'a str>,
     /// The instances that have GPU processes, and whether those were active recently.
@@ -101,6 +103,9 @@ impl<'a> ScaleDownPlan<'a> {
             if node.is_some_and(|node| is_being_reclaimed(node)) {
                 plan.reclaimed.insert(instance.id.as_str());
             }
+            if node.is_some_and(|node| is_broken(fleet, node, now)) {
+                plan.broken.insert(instance.id.as_str());
+            }
             if fleet.pool(pool).is_some_and(|pool| pool.keeps_prepaid(instance)) {
                 plan.prepaid.insert(instance.id.as_str());
             }
@@ -124,11 +129,13 @@ impl<'a> ScaleDownPlan<'a> {
     }
 
     /// Returns the key that orders candidates before their work does: first the machines that the
-    /// cloud is taking, then those that may be gone, and last the busy and the prepaid ones.
-    pub fn precedence(&self, instance: &Instance, is_busy: bool) -> (bool, bool, bool) {
+    /// cloud is taking, then those that may be gone, then the broken ones, and last the busy and the
+    /// prepaid ones.
+    pub fn precedence(&self, instance: &Instance, is_busy: bool) -> [bool; 4] {
         let id = instance.id.as_str();
         let is_there = is_busy || !self.may_be_gone(instance);
-        (!self.reclaimed.contains(id), is_there, is_busy || self.prepaid.contains(id))
+        let is_wanted = is_busy || self.prepaid.contains(id);
+        [!self.reclaimed.contains(id), is_there, !self.broken.contains(id), is_wanted]
     }
 
     /// Returns whether a candidate's GPU processes were active recently, or `None` if it has none.
@@ -208,6 +215,14 @@ fn keeps_serving(fleet: &FleetState, node: &Node) -> bool {
         && !node.health.latched
         && node.operator_hold().is_none()
         && !node.pool.as_ref().is_some_and(|pool| fleet.is_retiring(pool.as_str()))
+}
+
+/// Returns whether a node has a fault for which it is drained anyway.
+fn is_broken(fleet: &FleetState, node: &Node, now: LogTime) -> bool {
+    node.health.latched
+        && node.operation().is_some()
+        && node.maintenance_since().is_none()
+        && fleet.stopped_by(node, now).is_none()
 }
 
 /// Returns whether a node is draining because its cloud is about to take its machine away.

@@ -9,10 +9,22 @@ use navarch_fleet::{
     Cause, Domain, FleetState, Instance, InstanceState, LastSeen, LogTime, Node, SchedulingState,
 };
 
-/// The sort key for scale-down: draining nodes first, then unhealthy ones, replacements that are no
-/// longer needed, cordoned, least utilized, and oldest. Among equally utilized nodes, those that
-/// fail repeatedly go first, and then those of the network domain that is easiest to empty.
-type Rank<'a> = (u8, u8, bool, Option<DomainRank<'a>>, LogTime);
+use crate::preference::{Preference, Preferences};
+
+/// The sort key for scale-down. The least one is removed first.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Rank<'a> {
+    /// Draining nodes go first, then unhealthy ones, needless replacements and cordoned nodes.
+    condition: u8,
+    is_in_use: bool,
+    preference: Preference,
+    utilization: u8,
+    /// False for a node that fails repeatedly.
+    is_trusted: bool,
+    /// The network domain that is easiest to empty goes first.
+    domain: Option<DomainRank<'a>>,
+    created_at: LogTime,
+}
 
 /// A network domain with its number of nodes in use and its total number of nodes.
 type DomainRank<'a> = ((usize, usize), Domain<'a>);
@@ -54,24 +66,30 @@ pub fn removal_order<'a>(
         let (in_use, all) = domains.entry(domain).or_default();
         (*in_use, *all) = (*in_use + usize::from(utilization(node) > 0), *all + 1);
     }
-    let rank = |one: &Arc<Instance>| match fleet.node_of_instance(one.id.as_str()) {
-        // Scale-down removes faulty machines first, then machines that were launched as
-        // replacements but are no longer needed.
-        Some(node) if condition(node) > 1 && fleet.is_needless_replacement(one) => {
-            (1, u8::MAX, true, None, one.created_at)
+    let preferences = Preferences::new(fleet, pool);
+    let rank = |one: &Arc<Instance>| {
+        let node = fleet.node_of_instance(one.id.as_str());
+        let (condition, utilization, node) = match node {
+            // A replacement that is no longer needed goes right after the faulty machines.
+            Some(node) if condition(node) > 1 && fleet.is_needless_replacement(one) => {
+                (1, u8::MAX, None)
+            }
+            Some(node) => (condition(node), utilization(node), Some(node)),
+            // An unregistered machine runs no work, so it ranks like an idle unhealthy node.
+            None => (1, 0, None),
+        };
+        // What a machine costs does not matter while it cannot serve.
+        let preferences = preferences.as_ref().filter(|_| condition > 1);
+        let domain = node.and_then(|node| node.nearest_domain());
+        Rank {
+            condition,
+            is_in_use: utilization > 0,
+            preference: preferences.map(|all| all.of(one)).unwrap_or_default(),
+            utilization,
+            is_trusted: node.is_none_or(|node| !suspects.contains(node.id.as_str())),
+            domain: domain.and_then(|one| Some((*domains.get(&one)?, one))),
+            created_at: one.created_at,
         }
-        Some(node) => {
-            let domain = node.nearest_domain().and_then(|one| Some((*domains.get(&one)?, one)));
-            (
-                condition(node),
-                utilization(node),
-                !suspects.contains(node.id.as_str()),
-                domain,
-                one.created_at,
-            )
-        }
-        // An unregistered machine runs no work, so it ranks like an idle unhealthy node.
-        None => (1, 0, true, None, one.created_at),
     };
     let spares = fleet.ready_spares(pool).take(fleet.wanted_spares(pool, target) as usize);
     let spares: BTreeSet<_> = spares.filter_map(|node| node.instance_id.as_ref()).collect();

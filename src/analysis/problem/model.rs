@@ -90,6 +90,8 @@ named_enum! {
         NoMetrics = "no-metrics",
         /// A pool has repeatedly launched and released machines that ran no work.
         UnusedMachines = "unused-machines",
+        /// A pool pays for machines on demand while one of its reservations has room.
+        UnusedReservation = "unused-reservation",
         /// A waiting job did not start although enough nodes were idle.
         JobNotStarting = "job-not-starting",
         /// There are too many orphans to terminate automatically.

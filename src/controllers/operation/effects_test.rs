@@ -247,3 +247,19 @@ async fn every_remedy_removes_its_obstacle_and_clears_no_fault() {
     follow(&mut fleet, &format!("navarch operation retry {id}")).await;
     assert_eq!(fleet.progress(NODE), "fault reboot running");
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn scale_down_waits_for_a_broken_machine_instead_of_removing_an_idle_one() {
+    let mut fleet = with_witness(|_| {}).await;
+    fail(&mut fleet, true).await;
+    fleet.scale(4);
+    fleet.report_processes(NODE, true).await;
+    for healthy in ["m-i2", "m-i3", "m-i4", "m-i5"] {
+        assert_eq!(fleet.progress(healthy), "none", "{healthy}");
+    }
+    assert_eq!(fleet.instance_state(NODE), InstanceState::Running, "it still has a process");
+    for _ in 0..3 {
+        fleet.report_processes(NODE, false).await;
+    }
+    assert_eq!(fleet.instance_state(NODE), InstanceState::Terminating);
+}

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `autoscaler` | the controller that sets each pool's target from its strategy and limits |
 //! | `missing_metrics` | the problem of a pool whose strategy gets no metrics |
+//! | `unused_reservations` | the problem of a pool that pays on demand beside a reservation with room |
 //! | `launch_groups` | the controller that moves or releases the machines of an incomplete multi-node job |
 //! | `scale_down` | the controller that drains and terminates instances above the target |
 //! | `removals` | creates and cancels the operations that remove surplus machines |
@@ -17,8 +18,11 @@ pub(crate) mod removals;
 pub(crate) mod retirement;
 pub(crate) mod scale_down;
 pub(crate) mod spares;
+pub(crate) mod unused_reservations;
 
 #[cfg(test)]
 mod autoscaling_metrics_test;
+#[cfg(test)]
+mod markets_test;
 #[cfg(test)]
 mod unknown_utilization_test;

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use navarch_host::Clock;
 use navarch_provider::{
     HostFault, InstanceType, Machine, MachineLocation, MachineState, Order, Provider,
-    ProviderError, Restart, Termination,
+    ProviderError, Reservation, Restart, Termination,
 };
 
 /// A provider that records calls and returns scripted responses. By default, launches succeed and
@@ -31,6 +31,7 @@ struct Script {
     restart_errors: VecDeque<ProviderError>,
     host_repairs: VecDeque<Result<Restart, ProviderError>>,
     address: Option<String>,
+    reservations: Vec<Reservation>,
     locations: Option<Result<Vec<MachineLocation>, ProviderError>>,
 }
 
@@ -55,6 +56,13 @@ pub(crate) enum LaunchResponse {
 impl ScriptedCloud {
     pub(crate) fn new(clock: Clock) -> Self {
         Self { clock, script: Mutex::default() }
+    }
+
+    /// Makes every reservation have room for `free` machines.
+    pub(crate) fn reserve(&self, free: Option<u32>) {
+        let mut reservation = Reservation::default();
+        reservation.free = free;
+        self.script.lock().unwrap().reservations = vec![reservation];
     }
 
     pub(crate) fn fail_restart(&self, error: ProviderError) {
@@ -133,6 +141,10 @@ pub(crate) fn machine(id: &str, state: MachineState) -> Machine {
 impl Provider for ScriptedCloud {
     fn remembers_orders(&self) -> bool {
         !self.script.lock().unwrap().forgets_orders
+    }
+
+    async fn reservations(&self, _: &str) -> Result<Vec<Reservation>, ProviderError> {
+        Ok(self.script.lock().unwrap().reservations.clone())
     }
 
     fn listing_lag(&self) -> Duration {
