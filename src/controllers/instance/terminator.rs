@@ -227,6 +227,35 @@ impl Terminator {
         self.calls.due(fleet, InstanceState::Terminating, is_time).ordered_by(next_attempt)
     }
 
+    /// Returns whether a machine is gone that its provider has not found for `lasted`. A heartbeat
+    /// outweighs that answer, which the credentials of another account would also get.
+    fn is_gone(
+        &self,
+        leader: &LeaderSession,
+        instance: &Instance,
+        lasted: Duration,
+        report: &mut Report,
+    ) -> bool {
+        if lasted < MISSING_FOR {
+            return false;
+        }
+        let (fleet, now_ms) = (leader.view().fleet, leader.now_ms());
+        let liveness = &self.schedulers.liveness;
+        let node = fleet.node_of_instance(instance.id.as_str());
+        let Some(node) = node.filter(|one| liveness.is_live(fleet.settings(), one.number, now_ms))
+        else {
+            return true;
+        };
+        if liveness.last_seen_ms(&fleet, node.number) + millis(lasted) > now_ms {
+            report.fail(format!(
+                "provider {} does not find the machine of instance {}, but its node {} still sends \
+                 heartbeats; check that the provider's credentials are for the machine's account",
+                instance.provider, instance.id, node.id
+            ));
+        }
+        false
+    }
+
     async fn conclude(
         &mut self,
         leader: &LeaderSession,
@@ -271,7 +300,8 @@ impl Terminator {
                 | TerminationStatus::ShuttingDown,
             ) => None,
             Ok(TerminationStatus::Missing) => {
-                missing_since.is_some_and(|at| now.since(at) >= MISSING_FOR).then_some(0)
+                let lasted = missing_since.map(|at| now.since(at)).unwrap_or_default();
+                self.is_gone(leader, instance, lasted, report).then_some(0)
             }
             Err(error) => {
                 report.fail(format!("cannot terminate instance {id}: {error}"));

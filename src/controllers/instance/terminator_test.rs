@@ -107,6 +107,24 @@ async fn machine_not_found_at_provider_counts_as_terminated_only_after_a_full_mi
 }
 
 #[tokio::test(flavor = "current_thread")]
+async fn machine_not_found_at_provider_is_not_terminated_while_it_sends_heartbeats() {
+    let world = terminating();
+    world.cloud().script_terminations(vec![Ok(Termination::NeverExisted); 99]);
+    world.cloud().script_lookups(vec![None; 99]);
+    let mut terminator = Terminator::new(Arc::clone(&world.providers), world.schedulers());
+    let mut failed = 0;
+    for _ in 0..30 {
+        world.heartbeat("m-i1", 0.0);
+        failed = world.reconcile(&mut terminator).failed;
+        world.advance(10).await;
+    }
+    assert_eq!((state(&world).as_str(), failed), ("terminating", 1));
+    world.advance(30).await;
+    world.reconcile(&mut terminator);
+    assert_eq!(state(&world), "terminated");
+}
+
+#[tokio::test(flavor = "current_thread")]
 async fn leader_without_confirmed_lease_terminates_nothing() {
     let world = terminating();
     let mut terminator = Terminator::new(Arc::clone(&world.providers), world.schedulers());
