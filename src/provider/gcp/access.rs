@@ -1,4 +1,4 @@
-use std::{path::Path, time::Duration};
+use std::{path::Path, sync::Arc, time::Duration};
 
 use base64::{Engine as _, engine::general_purpose::URL_SAFE_NO_PAD};
 use navarch_host::{FileLimit, Instant};
@@ -29,7 +29,9 @@ const REFRESH_MARGIN: Duration = Duration::from_secs(300);
 
 /// Obtains and caches Google Cloud access tokens.
 pub(super) struct Access {
-    source: Source,
+    source: navarch_host::Mutex<Arc<Source>>,
+    /// The credentials file that `source` came from, if any.
+    file: Option<String>,
     last: Mutex<Option<(Instant, SecretString)>>,
 }
 
@@ -64,6 +66,13 @@ enum Source {
     Federated(Federation),
 }
 
+impl Source {
+    /// Returns whether this is a file that gets its token from a metadata service.
+    fn needs_metadata(&self) -> bool {
+        matches!(self, Self::Federated(one) if one.needs_metadata())
+    }
+}
+
 fn token_uri() -> String {
     TOKEN_URI.to_owned()
 }
@@ -85,10 +94,10 @@ impl Access {
         environment: &Environment,
     ) -> Result<Self, String> {
         let (file, metadata) = (options.text("credentials_file"), options.metadata(METADATA)?);
-        let source = match (metadata, Some(file).filter(|file| !file.is_empty())) {
+        let (source, file) = match (metadata, Some(file).filter(|file| !file.is_empty())) {
             (Some(metadata), file) => match file.map(read) {
-                Some(Ok(Source::Federated(one))) if one.needs_metadata() => Source::Federated(one),
-                _ => Source::Instance { metadata },
+                Some(Ok(source)) if source.needs_metadata() => (source, file.map(str::to_owned)),
+                _ => (Source::Instance { metadata }, None),
             },
             (None, file) => {
                 let path = file.map(ToOwned::to_owned).or_else(|| default_file(environment));
@@ -99,21 +108,40 @@ impl Access {
                      service account of the replica's machine",
                 )?;
                 let source = read(&path)?;
-                if matches!(&source, Source::Federated(one) if one.needs_metadata()) {
+                if source.needs_metadata() {
                     return Err(format!(
                         "{path} gets its token from a metadata service; to allow that, set \
                          `credentials: instance` and `credentials_file`"
                     ));
                 }
-                source
+                (source, Some(path))
             }
         };
-        Ok(Self { source, last: Mutex::default() })
+        Ok(Self {
+            source: navarch_host::Mutex::new(Arc::new(source)),
+            file,
+            last: Mutex::default(),
+        })
+    }
+
+    fn source(&self) -> Arc<Source> {
+        Arc::clone(&self.source.lock())
+    }
+
+    /// Drops the token that Google has refused, and reads the credentials file again. A new file
+    /// cannot change whether a metadata service is called.
+    pub(super) async fn renew(&self) {
+        *self.last.lock().await = None;
+        if let Some(Ok(source)) = self.file.as_deref().map(read)
+            && source.needs_metadata() == self.source().needs_metadata()
+        {
+            *self.source.lock() = Arc::new(source);
+        }
     }
 
     /// Describes the user or service account that the access tokens authenticate as.
     pub(super) async fn identity(&self, services: &Services) -> Result<String, ProviderError> {
-        Ok(match &self.source {
+        Ok(match &*self.source() {
             Source::ServiceAccount { client_email, .. } => client_email.clone(),
             Source::AuthorizedUser { .. } => "the user who signed in with gcloud".to_owned(),
             Source::Federated(federation) => federation.identity(),
@@ -128,16 +156,27 @@ impl Access {
     }
 
     /// Returns the project ID in the credentials, or an empty string if they have none.
-    pub(super) fn project(&self) -> &str {
-        match &self.source {
+    pub(super) fn project(&self) -> String {
+        match &*self.source() {
             Source::ServiceAccount { project_id, .. }
-            | Source::AuthorizedUser { project_id, .. } => project_id,
-            Source::Instance { .. } | Source::Federated(_) => "",
+            | Source::AuthorizedUser { project_id, .. } => project_id.clone(),
+            Source::Instance { .. } | Source::Federated(_) => String::new(),
         }
     }
 
     /// Returns a valid access token, refreshing it if it is about to expire.
     pub(super) async fn token(&self, services: &Services) -> Result<SecretString, ProviderError> {
+        let token = self.cached_or_new_token(services).await;
+        if let Err(ProviderError::Unauthorized(_)) = token {
+            self.renew().await;
+        }
+        token
+    }
+
+    async fn cached_or_new_token(
+        &self,
+        services: &Services,
+    ) -> Result<SecretString, ProviderError> {
         let mut last = self.last.lock().await;
         let now = services.clock.now();
         if let Some((until, token)) = &*last
@@ -145,7 +184,7 @@ impl Access {
         {
             return Ok(token.clone());
         }
-        let reply = match &self.source {
+        let reply = match &*self.source() {
             Source::ServiceAccount { client_email, private_key, token_uri, .. } => {
                 let assertion =
                     assertion(client_email, private_key, token_uri, services.clock.wall_ms());

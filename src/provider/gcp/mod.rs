@@ -8,6 +8,7 @@
 //! |---|---|
 //! | `provider.rs` | The provider implementation |
 //! | `operation.rs` | Waits for asynchronous operations, which can fail after being accepted |
+//! | `deletion.rs` | Deletes a machine, and reads the result |
 //! | `insert.rs` | Converts a launch request to an instance resource |
 //! | `wire.rs` | Response types |
 //! | `errors.rs` | Maps Google's errors to provider errors |
@@ -18,12 +19,15 @@
 
 mod access;
 mod check;
+mod deletion;
 mod errors;
 mod federation;
 mod insert;
 mod launch;
 mod operation;
 mod provider;
+#[cfg(test)]
+mod provider_test;
 mod reservations;
 mod template;
 mod wire;

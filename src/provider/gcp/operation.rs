@@ -55,7 +55,7 @@ impl GcpProvider {
         Some(failed(&error.code, &error.message))
     }
 
-    async fn poll(&self, zone: &str, name: &str) -> Result<Operation, ProviderError> {
+    pub(super) async fn poll(&self, zone: &str, name: &str) -> Result<Operation, ProviderError> {
         let request = self.request(Method::GET, &["zones", zone, "operations", name]).await?;
         let reply = self.send(request, Kind::Read).await?;
         match reply.status {

@@ -14,6 +14,7 @@ use serde_json::json;
 
 use super::{
     access::Access,
+    deletion::Deletion,
     errors::{is_missing, refused},
     insert::{InsertOptions, label_key, label_value, request_id},
     template::Template,
@@ -47,6 +48,8 @@ pub(crate) struct GcpProvider {
     /// The zone and name of each insert operation that was still running when the launch call
     /// returned, by machine name.
     pub(super) unfinished: Mutex<BTreeMap<String, (String, String)>>,
+    /// The deletions that Google has accepted, by machine name.
+    pub(super) deletions: Mutex<BTreeMap<String, Deletion>>,
     /// Cache of each machine's zone, by machine name.
     zones: Mutex<HashMap<String, String>>,
     stopped: StoppedMachines,
@@ -63,7 +66,8 @@ impl GcpProvider {
         let options = CloudOptions(spec);
         let access = Access::find(options, environment)?;
         let named = environment("GOOGLE_CLOUD_PROJECT").unwrap_or_default();
-        let projects = [spec.project.as_str(), access.project(), &named];
+        let own = access.project();
+        let projects = [spec.project.as_str(), &own, &named];
         let project = projects.into_iter().find(|project| !project.is_empty());
         let project = project.unwrap_or_default().to_owned();
         if project.is_empty() {
@@ -80,6 +84,7 @@ impl GcpProvider {
             operation_timeout: super::operation::OPERATION_TIMEOUT,
             templates: Recent::default(),
             unfinished: Mutex::default(),
+            deletions: Mutex::default(),
             zones: Mutex::default(),
             stopped: StoppedMachines::default(),
             zones_by_type: Mutex::default(),
@@ -113,7 +118,11 @@ impl GcpProvider {
         request: RequestBuilder,
         kind: Kind,
     ) -> Result<Reply, ProviderError> {
-        self.api.send(request, kind).await
+        let reply = self.api.send(request, kind).await?;
+        if reply.status == StatusCode::UNAUTHORIZED {
+            self.access.renew().await;
+        }
+        Ok(reply)
     }
 
     /// Lists resources across all zones. Fails if any zone is unreachable, because the result would
@@ -204,7 +213,10 @@ impl GcpProvider {
                 self.stopped.record(&instance.name, instance.is_stopped());
                 Ok(Some(instance.into_machine(self.options())))
             }
-            _ if is_missing(&reply) => Ok(None),
+            _ if is_missing(&reply) => {
+                self.deletions.lock().remove(name);
+                Ok(None)
+            }
             _ => Err(refused(Kind::Read, &reply)),
         }
     }
@@ -290,14 +302,7 @@ impl Provider for GcpProvider {
         let Some(zone) = self.zone_of(provider_ref).await? else {
             return Ok(Termination::NeverExisted);
         };
-        let path = ["zones", &zone, "instances", provider_ref];
-        let request = self.api.with_session(self.request(Method::DELETE, &path).await?, session);
-        let reply = self.send(request, Kind::Change).await?;
-        match reply.status {
-            StatusCode::OK => Ok(Termination::Accepted),
-            _ if is_missing(&reply) => Ok(Termination::NeverExisted),
-            _ => Err(refused(Kind::Change, &reply)),
-        }
+        self.delete(&zone, provider_ref, session).await
     }
 
     async fn restart(&self, provider_ref: &str, session: u64) -> Result<Restart, ProviderError> {
@@ -308,7 +313,9 @@ impl Provider for GcpProvider {
         let request = self.api.with_session(self.request(Method::POST, &path).await?, session);
         let reply = self.send(request, Kind::Change).await?;
         match reply.status {
-            StatusCode::OK => Ok(Restart::Begun),
+            StatusCode::OK => {
+                self.follow(&zone, Kind::Change.decode_proto(&reply)?).await.map(|_| Restart::Begun)
+            }
             _ if is_missing(&reply) => Ok(Restart::NeverExisted),
             _ => Err(refused(Kind::Change, &reply)),
         }

@@ -8,9 +8,11 @@
 //! | File | Contents |
 //! |---|---|
 //! | `provider.rs` | The provider implementation |
+//! | `connection.rs` | The client and its credentials |
 //! | `pod.rs` | Request and response types |
 //! | `errors.rs` | Maps Kubernetes errors to provider errors |
 
+mod connection;
 mod errors;
 mod pod;
 mod provider;

@@ -1,20 +1,19 @@
-use std::{path::Path, time::Duration};
+use std::time::Duration;
 
 use async_trait::async_trait;
-use navarch_outbound::kubernetes::{Access, Route, Token};
 use navarch_proto::fleet::ProviderSpec;
 use reqwest::{Method, RequestBuilder, StatusCode};
-use secrecy::ExposeSecret as _;
 use serde_json::{Value, json};
 
 use super::{
+    connection::Connection,
     errors::refused,
     pod::{Page, Pod, PodDefaults, is_value},
 };
 use crate::{
     InstanceType, Machine, Order, Provider, ProviderError, Termination,
     call_kind::{Kind, after_acceptance},
-    cloud::{Caller, CloudApi, CloudOptions},
+    cloud::{Caller, CloudOptions},
     container::{ContainerBoot, offers},
     environment::Environment,
 };
@@ -29,9 +28,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(2);
 
 /// The provider for one namespace of a Kubernetes cluster.
 pub(crate) struct KubernetesProvider {
-    api: CloudApi,
-    route: Route,
-    token: Token,
+    api: Connection,
     namespace: String,
     defaults: PodDefaults,
     pub(super) schedule_timeout: Duration,
@@ -44,11 +41,8 @@ impl KubernetesProvider {
         caller: Caller<'_>,
     ) -> Result<Self, String> {
         let options = CloudOptions(spec);
-        let access = match options.text("kubeconfig") {
-            "" => Access::of_pod(environment)?,
-            path => Access::of_file(Path::new(path), options.text("context"))?,
-        };
-        let named = [options.text("namespace"), access.namespace.trim(), "default"];
+        let api = Connection::new(options, environment, caller)?;
+        let named = [options.text("namespace"), &api.namespace, "default"];
         let namespace = named.into_iter().find(|name| !name.is_empty()).unwrap_or_default();
         let defaults = PodDefaults {
             image: options.text("image").to_owned(),
@@ -66,13 +60,7 @@ impl KubernetesProvider {
         let timeout = options.text("schedule_timeout").parse().map(Duration::from_millis);
         Ok(Self {
             namespace: namespace.to_owned(),
-            api: CloudApi::over(
-                access.route.client(caller.user_agent, access.trust)?,
-                &access.server,
-                caller,
-            )?,
-            route: access.route,
-            token: access.token,
+            api,
             defaults,
             schedule_timeout: timeout.unwrap_or(SCHEDULE_TIMEOUT),
         })
@@ -86,13 +74,7 @@ impl KubernetesProvider {
     ) -> Result<RequestBuilder, ProviderError> {
         let mut path = vec!["api", "v1", "namespaces", self.namespace.as_str(), "pods"];
         path.extend(name);
-        let request = self.api.request(method, &path).headers(self.route.headers());
-        let token = self.token.read(&self.api.clock).await;
-        let token = token.map_err(ProviderError::Unreachable)?;
-        Ok(match token {
-            Some(token) => request.bearer_auth(token.expose_secret()),
-            None => request,
-        })
+        self.api.request(method, &path).await
     }
 
     async fn read(&self, name: &str) -> Result<Option<Pod>, ProviderError> {
@@ -120,7 +102,7 @@ impl KubernetesProvider {
             options["preconditions"] = json!({ "resourceVersion": version });
         }
         let request = self.request(Method::DELETE, Some(name)).await?.json(&options);
-        let reply = self.api.send(self.api.with_session(request, session), Kind::Change).await?;
+        let reply = self.api.change(request, session).await?;
         match reply.status {
             StatusCode::OK | StatusCode::ACCEPTED => Ok(true),
             StatusCode::NOT_FOUND if refers_to_pod(&reply.body) => Ok(false),
@@ -175,7 +157,7 @@ impl Provider for KubernetesProvider {
         let boot = ContainerBoot::read(&terms.spec.user_data)?;
         let request =
             self.request(Method::POST, None).await?.json(&self.defaults.pod(&terms, boot));
-        let reply = self.api.send(self.api.with_session(request, session), Kind::Change).await?;
+        let reply = self.api.change(request, session).await?;
         match reply.status {
             // A conflict means that an earlier attempt already created this Pod.
             StatusCode::CREATED | StatusCode::OK | StatusCode::CONFLICT => {}

@@ -230,6 +230,21 @@ async fn kubernetes_provider_launches_each_pod_once_and_lists_and_terminates_pod
     check_schema(&cluster, folder.path());
 }
 
+#[tokio::test]
+async fn refused_kubeconfig_is_read_again_unless_it_names_another_server() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("config");
+    Cluster::default().serve(&path, "revoked").await;
+    let (leader, old) = (provider(&path), fs::read_to_string(&path).unwrap());
+    Cluster::default().serve(&path, "secret").await;
+    for _ in 0..2 {
+        leader.order(&order("i-1"), 1).await.unwrap_err();
+    }
+    fs::write(&path, old.replace("revoked", "secret")).unwrap();
+    leader.order(&order("i-1"), 1).await.unwrap_err();
+    leader.order(&order("i-1"), 1).await.unwrap();
+}
+
 /// Validates a Pod against the Kubernetes schemas, if `tests/peers/install.sh` has installed the
 /// validator.
 fn check_schema(cluster: &Cluster, folder: &Path) {
