@@ -18,6 +18,7 @@
     reason = "generated code; the .proto files hold the documentation"
 )]
 
+mod act;
 mod attachment;
 pub mod frame;
 mod gpu_metrics;

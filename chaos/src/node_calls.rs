@@ -109,7 +109,23 @@ pub(crate) async fn set_agent_running(
 ) -> Result<(), ChaosError> {
     let (verb, body) = if runs { ("revive", "{}") } else { ("kill", r#"{"machine": "stays"}"#) };
     let path = format!("/v1/admin/instances/{machine}/{verb}");
-    let problem = match http::post(host, cloud, &path, body, LIMIT).await {
+    accepted(http::post(host, cloud, &path, body, LIMIT).await)
+}
+
+/// Makes the fake cloud refuse every request as over its rate limit, or ends that.
+pub(crate) async fn set_cloud_refusing(
+    host: &Host,
+    cloud: &str,
+    refuses: bool,
+) -> Result<(), ChaosError> {
+    let faults = if refuses { r#"{"kind": "rate_limited"}"# } else { "" };
+    accepted(
+        http::put(host, cloud, "/v1/faults", &format!(r#"{{"faults": [{faults}]}}"#), LIMIT).await,
+    )
+}
+
+fn accepted(answer: Result<http::Answer, String>) -> Result<(), ChaosError> {
+    let problem = match answer {
         Ok(answer) if answer.status == 200 => return Ok(()),
         Ok(answer) => answer.body,
         Err(problem) => problem,

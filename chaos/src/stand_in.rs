@@ -68,6 +68,14 @@ impl StandIn {
         };
         call::<AckCommand>(&self.client, "acknowledge a command", request).await.map(drop)
     }
+
+    /// Reports that the command's repair has begun.
+    pub(crate) async fn begin(&self, command_id: &str) -> Result<(), ChaosError> {
+        let (node_id, command_id) = (self.node_id.clone(), command_id.to_owned());
+        let request =
+            api::AckCommandRequest { node_id, command_id, has_begun: true, ..Default::default() };
+        call::<AckCommand>(&self.client, "report the start of a repair", request).await.map(drop)
+    }
 }
 
 async fn send_heartbeats(host: Host, client: Client, node_id: String) {

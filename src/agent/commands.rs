@@ -244,6 +244,7 @@ async fn acknowledge(
         output: outcome.output,
         error: outcome.error,
         could_not_run: outcome.could_not_run,
+        has_begun: false,
     };
     let options = CallOptions::default();
     let client = shared.client();

@@ -189,7 +189,8 @@ async fn report_checks(shared: &Shared, repair: u64) -> bool {
         machine.add_to_report(shared, repair, &mut request).await;
     }
     request.notices = shared.notice_set();
-    let is_empty = request.results.is_empty() && request.notices.is_none();
+    let is_empty =
+        request.results.is_empty() && request.notices.is_none() && !shared.memo.is_wanted();
     if is_empty || shared.repeated_reports.skips(&request, shared.outage.is_ongoing()) {
         return false;
     }
@@ -215,6 +216,7 @@ async fn report(
     shared.repeated_reports.reset();
     let registrations = shared.settings().registrations;
     request.node_id.clone_from(&shared.config.node_id);
+    request.memo = shared.memo.get();
     let options = CallOptions { request_id, tries: TRIES, ..CallOptions::within(CALL_TIMEOUT) };
     let answer = shared.client().call::<ReportHealth>(request, &options).await;
     match &answer {
@@ -222,6 +224,7 @@ async fn report(
             tracing::debug!(status = ?answer.message.node_status(), "health reported");
             shared.set_health_check_interval(answer.message.health_check_interval_seconds);
             evidence::request(shared, answer.message.wanted_evidence);
+            answer.message.memo.iter().for_each(|memo| shared.memo.set(memo));
             let digest = answer.message.machine_checks_digest;
             if shared.machine.as_ref().is_some_and(|machine| machine.set_digest(digest)) {
                 shared.check_requests.request();

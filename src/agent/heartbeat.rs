@@ -171,6 +171,9 @@ fn follow(shared: &Shared, version: Option<u64>, response: &HeartbeatResponse) {
     shared.process_reports.set_interval(response.report_interval_ms);
     shared.repeated_reports.observe(version, response.health_version);
     evidence::request(shared, response.wanted_evidence);
+    if shared.memo.note_wanted(response.wants_report) {
+        shared.check_requests.request();
+    }
     if response.has_commands {
         shared.poll_route.restart();
     }

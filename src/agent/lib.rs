@@ -54,6 +54,7 @@ mod jitter;
 mod kernel_log;
 mod machine;
 mod machine_id;
+mod memo;
 mod node_agent;
 mod notice_dates;
 mod notice_reader;

@@ -151,7 +151,9 @@ impl Agent {
                 .run_until_cancelled_owned(restores::remember(&self.client, claim.path()));
             self.spawner.spawn("restores", task.map(drop));
         }
-        let shared = self.shared(claim, stop)?;
+        let memo = crate::memo::Memo::open(claim.as_deref().map(StateDir::path));
+        let mut shared = self.shared(claim, stop)?;
+        shared.memo = memo;
         let serving = async {
             let served = serve(&shared, history).await;
             // Stop the GPU event collector, which runs even if registration failed and the agent's

@@ -6,10 +6,13 @@ use navarch_agent_protocol::{
     driver_report::DRIVER_GRACE,
     permit::{self, Check, Permit},
 };
-use navarch_client::{CallOptions, rpc::PollCommands};
+use navarch_client::{
+    CallOptions,
+    rpc::{AckCommand, PollCommands},
+};
 use navarch_fleet::{BY_PROVIDER, GPU_PARAMETER, RepairAction};
 use navarch_host::Instant;
-use navarch_proto::api::{NodeCommand, NodeCommandType, PollCommandsRequest};
+use navarch_proto::api::{AckCommandRequest, NodeCommand, NodeCommandType, PollCommandsRequest};
 
 use super::{
     Diagnostic,
@@ -110,7 +113,9 @@ pub(super) async fn execute(
     let (name, program) =
         single.as_ref().map_or((action.name(), program), |one| (RESET_ONE_GPU, one));
     let limit = shared.config.diagnostic_timeout;
-    let mut outcome = program.run(name, &shared.clock, limit, &command.command_id).await;
+    // The permit is valid only briefly, so the program does not wait for the announcement.
+    let run = program.run(name, &shared.clock, limit, &command.command_id);
+    let ((), mut outcome) = tokio::join!(announce(shared, command), run);
     // That the driver cannot reset the GPU alone does not show that a reset of all GPUs would fail.
     outcome.could_not_run |= single.is_some() && !outcome.succeeded;
     if action == RepairAction::Reboot && outcome.succeeded {
@@ -122,6 +127,20 @@ pub(super) async fn execute(
     shared.check_requests.set_repaired_ms(outcome.succeeded.then(|| shared.clock.wall_ms()));
     resume_driver(shared);
     with_gpu_check(shared, command, outcome).await
+}
+
+/// Tells the control plane that the repair has begun. If that fails, it learns only the result.
+async fn announce(shared: &Shared, command: &NodeCommand) {
+    let request = AckCommandRequest {
+        node_id: shared.config.node_id.clone(),
+        command_id: command.command_id.clone(),
+        has_begun: true,
+        ..AckCommandRequest::default()
+    };
+    let options = CallOptions::within(PENDING_CHECK_TIMEOUT);
+    if let Err(error) = shared.client().call::<AckCommand>(request, &options).await {
+        tracing::debug!(command = command.command_id, %error, "cannot report the start of the repair");
+    }
 }
 
 /// Returns the program that resets the GPU with this UUID, which becomes its last argument.

@@ -1,10 +1,12 @@
 //! Remembers across restarts that the control plane was restored from a snapshot, so that the agent
 //! never returns to the replicas from before the restore.
 
-use std::{fs, io, path::Path};
+use std::path::Path;
 
 use navarch_client::Client;
 use navarch_host::FileLimit;
+
+use super::memo::store;
 
 const FILE: &str = "restored";
 
@@ -24,12 +26,6 @@ pub(super) fn remember(client: &Client, directory: &Path) -> impl Future<Output 
             }
         }
     }
-}
-
-fn store(path: &Path, value: &[u8]) -> io::Result<()> {
-    let temporary = path.with_extension("new");
-    fs::write(&temporary, value)?;
-    fs::rename(&temporary, path)
 }
 
 #[cfg(test)]

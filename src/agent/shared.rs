@@ -22,6 +22,7 @@ use super::{
     gpu::{GpuMap, GpuProbe},
     kernel_log::KernelLog,
     machine::Monitor,
+    memo::Memo,
     outage::Outage,
     outbox::Outbox,
     poll_route::PollRoute,
@@ -75,6 +76,7 @@ pub(super) struct Shared {
     pub(super) poll_route: PollRoute,
     pub(super) process_reports: ProcessReports,
     pub(super) outage: Outage,
+    pub(super) memo: Memo,
     /// `None` if the agent collects no evidence.
     pub(super) evidence: Option<Recorder>,
     /// The minimum interval for polling local state, such as GPU events.
@@ -169,6 +171,7 @@ impl Shared {
             check_requests: CheckRequests::default(),
             repeated_reports: RepeatedReports::default(),
             outage: Outage::default(),
+            memo: Memo::default(),
             evidence: None,
             poll_route: PollRoute::default(),
             process_reports: ProcessReports::default(),

@@ -17,10 +17,11 @@ const TRY_EVERY: Duration = Duration::from_millis(50);
 /// The file with the node ID and the boot ID with which the directory was last used.
 const OWNER: &str = "owner.json";
 /// The state files that belong to one node and must not be reused by another.
-const NODE_FILES: [&str; 8] = [
+const NODE_FILES: [&str; 9] = [
     "commands.json",
     "events.queue",
     "machine.json",
+    "memo",
     "notices.json",
     "secret",
     "secret.new",

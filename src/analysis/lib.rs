@@ -20,7 +20,7 @@ pub use plan::{
     clearance::{Clearance, clear_call, clear_for_operator, clear_step},
     command_permit::{CommandPermit, command_permit},
     decision::{Decision, Obstacle, Wait, decide},
-    need::may_replace_reset,
+    need::{is_reset_refused, may_replace_reset},
     permission::{Permission, dead_work_permission, deadline_advice, permissions},
     remedy::Remedy,
     step_results::awaits_only_scheduler,
@@ -41,7 +41,7 @@ pub use report::{
 };
 pub use view::{
     breaker::{breaker_info, breakers_to_show},
-    instance::instance_info,
+    instance::{instance_info, termination_wait},
     membership::{dispute, member_source, selection_gap},
     names::find_nodes,
     node::{basic_node_info, command_info, node_info},

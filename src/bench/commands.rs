@@ -98,6 +98,7 @@ async fn acknowledge_commands(client: &Client, clock: &Clock, node: &str) {
                 output: "done".to_owned(),
                 error: String::new(),
                 could_not_run: false,
+                has_begun: false,
             };
             // Errors are ignored, because an unacknowledged command is redelivered.
             let _ = client.call::<AckCommand>(acknowledgement, &options).await;

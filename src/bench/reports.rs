@@ -108,6 +108,7 @@ fn report(node: u64, number: u64, events: usize) -> api::ReportHealthRequest {
         results: ["boot", "nvml", "xid"].map(result).into(),
         events: (0..events).map(event).collect(),
         notices: None,
+        memo: Vec::new(),
     }
 }
 

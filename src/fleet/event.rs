@@ -353,6 +353,8 @@ pub(crate) struct Context<'a> {
     pub(crate) token_id: &'a str,
     /// The caller's address, or empty if unknown.
     pub(crate) origin: &'a str,
+    /// The time of the entry's events.
+    events_at: LogTime,
     events: Vec<FleetEvent>,
     /// The nodes whose operations the leader has to plan again.
     changed_nodes: std::collections::BTreeSet<String>,
@@ -361,7 +363,22 @@ pub(crate) struct Context<'a> {
 impl<'a> Context<'a> {
     pub(crate) fn new(index: u64, now: LogTime, actor: &'a str, request_id: &'a str) -> Self {
         let (events, changed_nodes) = Default::default();
-        Self { index, now, actor, request_id, token_id: "", origin: "", events, changed_nodes }
+        Self {
+            index,
+            now,
+            actor,
+            request_id,
+            token_id: "",
+            origin: "",
+            events_at: now,
+            events,
+            changed_nodes,
+        }
+    }
+
+    /// Gives the entry's events a later time. A restore is applied at the time of its snapshot.
+    pub(crate) fn date_events(&mut self, at: LogTime) {
+        self.events_at = self.now.max(at);
     }
 
     /// Notes that a fact about the node has changed.
@@ -381,7 +398,7 @@ impl<'a> Context<'a> {
     /// Buffers a fleet event, stamped with the entry's metadata.
     pub(crate) fn emit(&mut self, event: Event) {
         let mut event = event.0;
-        event.time = Some(self.now.to_timestamp());
+        event.time = Some(self.events_at.to_timestamp());
         self.actor.clone_into(&mut event.actor);
         self.request_id.clone_into(&mut event.request_id);
         self.token_id.clone_into(&mut event.token_id);

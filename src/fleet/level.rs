@@ -11,14 +11,14 @@ use navarch_proto::{
     levels,
 };
 
-use crate::instance::machine_settings::LAUNCH_OPTIONS;
-
-use crate::state::FleetState;
+use crate::{
+    instance::machine_settings::LAUNCH_OPTIONS, replay::feature::Feature, state::FleetState,
+};
 
 /// The lowest feature level that this build can apply.
 pub const LOWEST_LEVEL: u32 = 0;
 /// The highest feature level that this build can apply, which is the level of its release.
-pub const HIGHEST_LEVEL: u32 = 4;
+pub const HIGHEST_LEVEL: u32 = 5;
 
 /// Returns the feature level that the group needs before `kind` may be proposed.
 ///
@@ -123,6 +123,7 @@ fn kind_level(kind: &Kind) -> u32 {
         | Kind::RecordSilence(_) => 3,
         Kind::AcknowledgeProblem(_) | Kind::EndAcknowledgments(_) => 4,
         Kind::ChangeOperations(_) | Kind::WithdrawTermination(_) => 4,
+        Kind::RecordAct(_) | Kind::RecordListings(_) | Kind::ConfirmNode(_) => 5,
     }
 }
 
@@ -161,5 +162,11 @@ impl FleetState {
     /// Returns the group's feature level.
     pub fn level(&self) -> u32 {
         self.level
+    }
+
+    /// Returns whether the log holds acts, listings and confirmations, which needs feature level 5.
+    #[doc(hidden)]
+    pub fn records_machines(&self) -> bool {
+        self.supports(Feature::Machines)
     }
 }

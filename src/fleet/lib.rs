@@ -55,6 +55,7 @@ mod instance;
 mod journal;
 mod level;
 pub mod limits;
+mod machine;
 mod node;
 mod operation;
 mod outcome;
@@ -122,6 +123,8 @@ pub use instance::{
     state::InstanceState,
 };
 pub use level::{HIGHEST_LEVEL, LOWEST_LEVEL, needs_demand, required_level};
+#[doc(hidden)]
+pub use machine::presence::Presence;
 #[doc(hidden)]
 pub use node::coverage::{CoverageState, UNREAD_GPUS_LABEL};
 #[doc(hidden)]

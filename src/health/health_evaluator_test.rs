@@ -25,6 +25,7 @@ fn report(results: &[HealthStatus], events: usize) -> ReportHealthRequest {
         ..HealthEvent::default()
     };
     ReportHealthRequest {
+        memo: Vec::new(),
         machine_facts: Default::default(),
         coverage: Default::default(),
         node_id: "n1".to_owned(),

@@ -54,6 +54,7 @@ fn report() -> ReportHealthRequest {
         event_id: "e1".to_owned(),
     };
     ReportHealthRequest {
+        memo: Vec::new(),
         machine_facts: Default::default(),
         coverage: Default::default(),
         node_id: "m0".to_owned(),

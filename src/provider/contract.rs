@@ -6,6 +6,30 @@ use super::{
     InstanceType, Machine, MachineEnd, MachineLocation, Order, ProviderError, Reservation,
 };
 
+/// The record of the host that a launch request may have claimed. It outlasts a leader.
+#[doc(hidden)]
+#[async_trait]
+pub trait Claims: Sync {
+    /// Returns the host whose claim has had no answer, if any.
+    fn unanswered(&self) -> Option<String>;
+
+    /// Records the host that is about to be claimed, or that the last claim has had no effect.
+    async fn record(&self, host: Option<&str>) -> Result<(), ProviderError>;
+}
+
+/// A record that lasts only as long as its owner.
+#[async_trait]
+impl Claims for navarch_host::Mutex<Option<String>> {
+    fn unanswered(&self) -> Option<String> {
+        self.lock().clone()
+    }
+
+    async fn record(&self, host: Option<&str>) -> Result<(), ProviderError> {
+        *self.lock() = host.map(str::to_owned);
+        Ok(())
+    }
+}
+
 /// A cloud or other backend that launches and terminates machines.
 ///
 /// `session` is the ID of the leader session that makes the call. Providers with an audit log
@@ -17,6 +41,17 @@ pub trait Provider: Send + Sync {
     /// idempotent: repeating a request returns the same machine, even after its termination, and
     /// never launches a second one.
     async fn order(&self, order: &Order, session: u64) -> Result<Machine, ProviderError>;
+
+    /// Like [`Provider::order`], for a provider that cannot tell later which host a request has claimed.
+    #[doc(hidden)]
+    async fn order_with(
+        &self,
+        order: &Order,
+        session: u64,
+        _: &dyn Claims,
+    ) -> Result<Machine, ProviderError> {
+        self.order(order, session).await
+    }
 
     /// Returns whether [`Provider::order`] is idempotent, which requires a cloud that supports
     /// idempotency keys. If not, each launch request is sent only once. An unanswered request then

@@ -119,6 +119,16 @@ impl Provider for Guarded {
         self.call(call, ProviderError::Ambiguous).await
     }
 
+    async fn order_with(
+        &self,
+        order: &Order,
+        session: u64,
+        claims: &dyn crate::Claims,
+    ) -> Result<Machine, ProviderError> {
+        let call = async { self.provider.order_with(order, session, claims).await };
+        self.call(call, ProviderError::Ambiguous).await
+    }
+
     async fn get(&self, provider_ref: &str) -> Result<Option<Machine>, ProviderError> {
         let call = async { self.provider.get(provider_ref).await };
         self.call(call, ProviderError::Unanswered).await

@@ -86,9 +86,9 @@ pub use aws::{ec2_machine, signed_by};
 pub use capacity::{MachineEnd, Reservation};
 #[doc(hidden)]
 pub use cloud::{LISTING_LAG, observes};
-#[doc(hidden)]
-pub use contract::ScalingGroups;
 pub use contract::{CallRate, HostFault, OrderCheck, Provider, Restart, Termination};
+#[doc(hidden)]
+pub use contract::{Claims, ScalingGroups};
 pub use custom::{CustomProviderFactory, CustomProviders};
 pub use error::{ProviderError, RetryAdvice};
 #[doc(hidden)]

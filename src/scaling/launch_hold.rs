@@ -1,11 +1,9 @@
 //! The reasons why a pool cannot launch machines, their text, and their metric label.
-//!
-//! The fleet state stores only the text, so the label has to be derived from it. Change the wording
-//! and [`hold_label`] together.
 
 use std::fmt;
 
 use navarch_fleet::{FleetState, LaunchPlace, LogTime, Offering, UPPER_BOUND_NOTE};
+use navarch_proto::fleet::FailureKind;
 
 /// The start of the text of [`LaunchHold::CostBudgetSpent`].
 const COST_BUDGET: &str = "the monthly cost budget";
@@ -47,6 +45,8 @@ pub enum LaunchHold {
         offering: Box<Offering>,
         /// The provider's last error, if it is still recorded.
         error: Option<String>,
+        /// The kind of that error.
+        kind: FailureKind,
     },
     /// Instances at a location never became ready. Contains the fleet's description of the backoff.
     LaunchBackoff(String),
@@ -84,10 +84,32 @@ pub enum LaunchHold {
         provider: String,
         /// The provider's last error.
         error: String,
+        /// The kind of that error.
+        kind: FailureKind,
     },
 }
 
 impl LaunchHold {
+    /// Returns the `kind` label of the hold in metrics.
+    pub fn label(&self) -> &'static str {
+        match self {
+            Self::CostBudgetSpent { .. } => "budget",
+            Self::ProviderBackoff { kind, .. } | Self::Unconfirmed { kind, .. } => match kind {
+                FailureKind::Capacity => "capacity",
+                FailureKind::Quota => "quota",
+                FailureKind::Refused => "unauthorized",
+                _ => "other",
+            },
+            Self::NoLocation(holds) => {
+                let mut labels = ["capacity", "quota", "unauthorized"].into_iter();
+                labels
+                    .find(|label| holds.iter().any(|one| one.label() == *label))
+                    .unwrap_or("other")
+            }
+            _ => "other",
+        }
+    }
+
     /// Returns the hold of a pool that has spent a cost budget that stops its growth.
     pub fn of_cost_budget(fleet: &FleetState, pool: &str, now: LogTime) -> Option<Self> {
         let budget = fleet.pool_spec(pool)?.budget.as_ref()?;
@@ -137,7 +159,7 @@ impl fmt::Display for LaunchHold {
                 out.write_str(text)
             }
             Self::NoLocation(holds) => out.write_str(&joined(holds)),
-            Self::ProviderBackoff { offering, error } => {
+            Self::ProviderBackoff { offering, error, .. } => {
                 write!(out, "{} cannot launch {offering} now", offering.key.provider)?;
                 error.iter().try_for_each(|error| write!(out, ": {error}"))
             }
@@ -162,15 +184,14 @@ impl fmt::Display for LaunchHold {
                     regions.join(", ")
                 )
             }
-            Self::Unconfirmed { provider, error } => {
+            Self::Unconfirmed { provider, error, .. } => {
                 write!(out, "{provider} has not confirmed a launch request: {error}")
             }
         }
     }
 }
 
-/// Returns the `kind` metric label for the stored text that explains why a pool's launches are
-/// blocked. Any release may have written the text.
+/// Returns the label of a hold that was stored below feature level 5, which has only its text.
 pub fn hold_label(reason: &str) -> &'static str {
     // "no capacity", "quota exceeded" and "refused:" are the prefixes of `ProviderError` messages,
     // which `reason` may quote.

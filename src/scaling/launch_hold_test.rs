@@ -2,18 +2,22 @@ use navarch_fleet::ProviderName;
 
 use super::*;
 
-fn backoff(error: Option<&str>) -> LaunchHold {
+fn backoff(kind: FailureKind) -> LaunchHold {
     let provider = ProviderName::new("cloud").unwrap();
     let key = navarch_fleet::BackoffKey {
         provider,
         region: "eu".into(),
         instance_type: "h100-8x".into(),
     };
-    LaunchHold::ProviderBackoff { offering: Box::new(key.into()), error: error.map(str::to_owned) }
+    LaunchHold::ProviderBackoff {
+        offering: Box::new(key.into()),
+        error: Some("refused: no capacity".to_owned()),
+        kind,
+    }
 }
 
 fn label(hold: &LaunchHold) -> &'static str {
-    hold_label(&hold.to_string())
+    hold.label()
 }
 
 #[test]
@@ -34,7 +38,7 @@ fn only_launches_blocked_by_the_cost_budget_get_the_metric_label_budget() {
         LaunchHold::RelaunchLimit { pool: name() },
         LaunchHold::Misconfigured(name()),
         LaunchHold::NoLocation(Vec::new()),
-        backoff(None),
+        backoff(FailureKind::Invalid),
         LaunchHold::LaunchBackoff(name()),
         LaunchHold::TrialLaunch(location),
         LaunchHold::ObserveMode { provider: name(), count: 1, instance_type: name() },
@@ -44,7 +48,7 @@ fn only_launches_blocked_by_the_cost_budget_get_the_metric_label_budget() {
             regions: vec![name()],
         },
         LaunchHold::ZonesOutsideRegions { provider: name(), regions: vec![name()] },
-        LaunchHold::Unconfirmed { provider: name(), error: name() },
+        LaunchHold::Unconfirmed { provider: name(), error: name(), kind: FailureKind::Unspecified },
     ];
     for hold in others {
         assert_eq!(label(&hold), "other", "{hold}");
@@ -55,11 +59,11 @@ fn only_launches_blocked_by_the_cost_budget_get_the_metric_label_budget() {
 fn metric_label_for_blocked_launches_ranks_capacity_over_quota_over_authorization_errors() {
     let mut holds = Vec::new();
     for (error, expected) in [
-        ("refused: x", "unauthorized"),
-        ("quota exceeded: x", "quota"),
-        ("no capacity: x", "capacity"),
+        (FailureKind::Refused, "unauthorized"),
+        (FailureKind::Quota, "quota"),
+        (FailureKind::Capacity, "capacity"),
     ] {
-        holds.push(backoff(Some(error)));
+        holds.push(backoff(error));
         assert_eq!(label(&LaunchHold::NoLocation(holds.clone())), expected);
     }
 }

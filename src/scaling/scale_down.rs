@@ -8,7 +8,9 @@ use std::{
 use navarch_analysis::incident_text;
 use navarch_fleet::{
     Cause, Condition, ConditionClass, FleetState, Instance, InstanceState, LogTime, Node, Pool,
+    Presence,
 };
+use navarch_proto::fleet::listing::State;
 use navarch_store::liveness::Liveness;
 use navarch_util::plural;
 
@@ -80,7 +82,7 @@ impl<'a> ScaleDownPlan<'a> {
             plan.silent.insert(instance.id.as_str());
             if !node.is_lost() {
                 plan.awaited.get_or_insert(node);
-            } else if is_protected(node) {
+            } else if is_protected(node) && !is_listed_since_restore(fleet, instance) {
                 // A lost node in maintenance cannot be removed, but its machine is probably gone.
                 // Count it as removed, so that scale-down does not remove a working machine
                 // instead.
@@ -97,7 +99,7 @@ impl<'a> ScaleDownPlan<'a> {
                 plan.processes.insert(instance.id.as_str(), is_active);
             }
             let node = fleet.node_of_instance(instance.id.as_str());
-            if node.is_some_and(|node| is_about_to_be_lost(fleet, liveness, node, now)) {
+            if node.is_some_and(|node| may_be_gone(fleet, liveness, node, now)) {
                 plan.silent.insert(instance.id.as_str());
             }
             if node.is_some_and(|node| is_being_reclaimed(node)) {
@@ -232,12 +234,24 @@ fn is_being_reclaimed(node: &Node) -> bool {
         && node.conditions().iter().any(is_final)
 }
 
-/// Returns whether the heartbeats of a node have stopped, and nothing has been done about that yet.
-fn is_about_to_be_lost(fleet: &FleetState, liveness: &Liveness, node: &Node, now: LogTime) -> bool {
-    !node.is_lost()
-        && node.operation().is_none()
-        && liveness.last_seen(fleet, node.number).is_some()
-        && liveness.has_timed_out(fleet, node, now.as_ms())
+/// Returns whether a node's machine is missing, or is silent and nothing has been done about that yet.
+fn may_be_gone(fleet: &FleetState, liveness: &Liveness, node: &Node, now: LogTime) -> bool {
+    let is_overdue = liveness.last_seen(fleet, node.number).is_some()
+        && liveness.has_timed_out(fleet, node, now.as_ms());
+    match fleet.presence(node, is_overdue) {
+        Presence::Up => false,
+        Presence::Silent | Presence::Off => {
+            is_overdue && !node.is_lost() && node.operation().is_none()
+        }
+        Presence::Gone => true,
+    }
+}
+
+/// Returns whether the provider has shown that the machine of a silent node still exists.
+fn is_listed_since_restore(fleet: &FleetState, instance: &Instance) -> bool {
+    instance
+        .listing
+        .is_some_and(|one| one.state() != State::Missing && fleet.restored_ms() <= one.at_ms)
 }
 
 /// Returns a pool's running instances whose nodes have sent no heartbeat since a restore.

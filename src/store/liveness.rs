@@ -73,6 +73,13 @@ pub struct LastHeartbeat {
 }
 
 impl LastHeartbeat {
+    /// Returns whether the next heartbeat should have arrived half an interval ago.
+    #[doc(hidden)]
+    pub fn is_late(&self, now_ms: u64) -> bool {
+        let interval_ms = u64::from(self.told_interval_ms);
+        interval_ms > 0 && self.seen_ms.saturating_add(interval_ms * 3 / 2) < now_ms
+    }
+
     fn new(seen_ms: u64, metrics: Option<&NodeMetrics>, told_interval_ms: u32) -> Self {
         Self {
             seen_ms,

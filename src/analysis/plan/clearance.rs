@@ -104,6 +104,10 @@ pub fn clear_call(
     match seen.filter(|(node, seen)| {
         step != Step::Terminate || !seen.occupancy.jobs().is_empty() || node.delays_termination()
     }) {
+        // The deadline of an operator's termination also applies to work that has started since.
+        Some((node, seen)) if instance.act().deadline_ms > 0 && node.is_overdue(&seen, now) => {
+            Ok(Clearance::new(Witness::Busy, &seen))
+        }
         Some((node, seen)) => clear_step(fleet, node, &seen, now),
         None => Ok(Clearance { witness: Witness::Unspecified, observed_at: now, jobs: Vec::new() }),
     }

@@ -45,8 +45,62 @@ pub enum Obstacle {
     Gate(Denial),
     /// The node has work that may not be ended yet. The text is a sentence that names it.
     Work(String),
-    /// The leader has logged this reason, which only it can know.
-    Leader(String),
+    /// A scheduler or an agent has yet to say what runs on the node.
+    Witness(String),
+    /// The scheduler's daemons have the GPUs open.
+    GpuClients(String),
+    /// A maintenance window is closed.
+    Window(String),
+    /// So many nodes are failing that a breaker is about to open.
+    Outage(String),
+    /// A replacement cannot be launched.
+    Launch(String),
+    /// The node's pool is about to borrow a spare.
+    Exchange,
+    /// The node's agent has lost its secret.
+    Registration,
+    /// The provider has to list an orphaned machine again.
+    Listing,
+    /// The text of an obstacle that only the leader can see, as it has logged it.
+    Logged(String),
+}
+
+impl Obstacle {
+    /// Returns why the obstacle holds up the repairs of the node's pool, unless it is routine.
+    pub fn pool_hold(&self, fleet: &FleetState, node: &Node) -> Option<String> {
+        match self {
+            Self::Gate(denial) => match denial.rule {
+                GateRule::Pause => Some(fleet.pause_of_node(node)?.cause().to_owned()),
+                GateRule::Observe | GateRule::Breaker | GateRule::Budget => {
+                    Some(denial.reason.clone())
+                }
+                _ => None,
+            },
+            Self::Work(text) | Self::Outage(text) | Self::Launch(text) => Some(text.clone()),
+            _ => None,
+        }
+    }
+
+    /// Returns the sentence that the leader logs. It is empty for what every replica can derive.
+    pub fn logged_text(&self) -> &str {
+        match self {
+            Self::Result | Self::Gate(_) => "",
+            Self::Exchange => {
+                "the machine is being exchanged for a spare machine from another pool"
+            }
+            Self::Registration => {
+                "the node's agent has lost its secret, and is expected to register again"
+            }
+            Self::Listing => "waiting for the provider to list the orphaned machine again",
+            Self::Work(text)
+            | Self::Witness(text)
+            | Self::GpuClients(text)
+            | Self::Window(text)
+            | Self::Outage(text)
+            | Self::Launch(text)
+            | Self::Logged(text) => text,
+        }
+    }
 }
 
 impl Decision {
@@ -91,7 +145,7 @@ pub fn decide(gate: &mut Gate<'_>, node: &Node, seen: Option<&Observed>) -> Deci
         (Some(denial), _) => Decision::Wait(explain(node, operation, denial)),
         (None, Err(work)) => wait(Obstacle::Work(work), deadline),
         (None, Ok(None)) if seen.is_none() && !operation.waits_for.is_empty() => wait(
-            Obstacle::Leader(operation.waits_for.to_string()),
+            Obstacle::Logged(operation.waits_for.to_string()),
             deadline.filter(|_| step.ends_work()),
         ),
         (None, Ok(clearance)) => Decision::Act { step, clearance },

@@ -1,8 +1,9 @@
 //! Decides which operation, such as a repair or a replacement, a node's problems require.
 
+use navarch_agent_protocol::command_failure::is_gpu_in_use;
 use navarch_fleet::{
-    Cause, Condition, ConditionSource, DAY_MS, FleetState, Liveness, LogTime, Need, Node,
-    Operation, RepairAction, Step, preflight_reason,
+    Cause, Condition, ConditionSource, DAY_MS, FleetState, GPU_PARAMETER, Liveness, LogTime, Need,
+    Node, Operation, RepairAction, Step, preflight_reason,
 };
 use navarch_proto::fleet::not_ready::Verdict;
 
@@ -85,6 +86,15 @@ fn fault_need(fleet: &FleetState, node: &Node, now: LogTime) -> Option<Need> {
     let reason = format!("node {} is unhealthy: {}", node.id, worst.message);
     let conditions = faults.iter().map(|fault| fault.description()).collect();
     Some(Need { conditions, ..Need::new(Cause::Fault, goal, reason) })
+}
+
+/// Returns whether the driver has refused the node's last reset because a process has the GPUs open.
+pub fn is_reset_refused(fleet: &FleetState, node: &Node) -> bool {
+    let commands = fleet.commands_of(node.id.as_str());
+    let last = commands.iter().rfind(|one| one.repair().is_some());
+    // The reset of all GPUs follows that of one.
+    let last = last.filter(|one| !one.parameters.contains_key(GPU_PARAMETER));
+    last.is_some_and(|one| is_gpu_in_use(&one.error, &one.output))
 }
 
 /// Returns whether the next repair can take the place of an automatic GPU reset that could not

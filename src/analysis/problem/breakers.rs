@@ -25,6 +25,8 @@ struct Open<'a> {
     failed: Vec<NodeId>,
     /// The breakers that failures have opened for any of its nodes.
     overlapping: BTreeSet<BreakerKey>,
+    /// Whether the breaker is a domain's, and the machines that opened it are gone.
+    is_spent: bool,
 }
 
 type OpenBreakers<'a> = BTreeMap<BreakerKey, Open<'a>>;
@@ -32,7 +34,7 @@ type OpenBreakers<'a> = BTreeMap<BreakerKey, Open<'a>>;
 impl Open<'_> {
     /// Returns whether so few nodes are failing that the breaker is going to close.
     fn is_calm(&self) -> bool {
-        self.breaker.opening.as_ref().is_some_and(|trip| trip.calm_since.is_some())
+        self.is_spent || self.breaker.opening.as_ref().is_some_and(|trip| trip.calm_since.is_some())
     }
 
     fn counts(&self) -> BreakerCounts {
@@ -108,7 +110,10 @@ fn name_other_failures(all: &OpenBreakers<'_>, problems: &mut [Problem]) {
 fn open_breakers(fleet: &FleetState, now: LogTime) -> OpenBreakers<'_> {
     let mut all = OpenBreakers::new();
     for (key, breaker) in fleet.breakers().filter(|(_, breaker)| breaker.is_open(now)) {
-        all.insert(key.clone(), Open { breaker, failed: Vec::new(), overlapping: BTreeSet::new() });
+        all.insert(
+            key.clone(),
+            Open { breaker, failed: Vec::new(), overlapping: BTreeSet::new(), is_spent: false },
+        );
     }
     if all.is_empty() {
         return all;
@@ -127,6 +132,11 @@ fn open_breakers(fleet: &FleetState, now: LogTime) -> OpenBreakers<'_> {
                 .extend(keys.iter().filter(|other| *other != key).filter(explains).cloned());
             open.failed.extend(fleet.node_state(node, false).is_failed().then(|| node.id.clone()));
         }
+    }
+    for (key, open) in &mut all {
+        open.is_spent = key.scope == BreakerScope::Domain
+            && open.breaker.force(now).is_none()
+            && open.failed.len() <= 1;
     }
     all
 }

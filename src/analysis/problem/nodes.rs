@@ -13,7 +13,7 @@ use super::model::{Problem, ProblemKind};
 use crate::{
     plan::{
         decision::{Obstacle, Wait, decide},
-        need::need,
+        need::{is_reset_refused, need},
     },
     view::membership::dispute,
 };
@@ -44,7 +44,7 @@ pub(super) fn problems(fleet: &FleetState, now: LogTime) -> Vec<Problem> {
         let problem = problem.or_else(|| without_agent(node, operation, now));
         let waits_for_work = wait.is_some_and(|one| matches!(one.on, Obstacle::Work(_)));
         let problem =
-            problem.or_else(|| retrying(node, operation, now).filter(|_| !waits_for_work));
+            problem.or_else(|| retrying(fleet, node, operation, now).filter(|_| !waits_for_work));
         all.extend(problem.filter(|_| !is_left_to_operator(fleet, node, operation, now)));
         all.extend(operation.hand_over.as_ref().and_then(|_| with_owner(node, operation, now)));
     }
@@ -59,6 +59,10 @@ pub(super) fn problems(fleet: &FleetState, now: LogTime) -> Vec<Problem> {
     for one in &mut all {
         let node = one.nodes.first().and_then(|id| fleet.node(id.as_str()));
         one.failures = node.map_or(0, |node| node.faults().count());
+        if node.is_some_and(|node| node.shows_snapshot()) {
+            one.text +=
+                "; this is from the restored snapshot, and the node's agent has not confirmed it";
+        }
     }
     for node in fleet.tracked_nodes() {
         all.extend(dispute(fleet, node).map(|(what, remedy)| {
@@ -83,10 +87,20 @@ fn blocked(node: &Node, operation: &Operation) -> Option<Problem> {
 
 /// Reports a step whose attempts fail slowly, such as by the expiry of a command. The operation is
 /// blocked only after five of them, which can take hours.
-fn retrying(node: &Node, operation: &Operation, now: LogTime) -> Option<Problem> {
+fn retrying(
+    fleet: &FleetState,
+    node: &Node,
+    operation: &Operation,
+    now: LogTime,
+) -> Option<Problem> {
     let since = step_since(operation);
-    let step =
-        operation.step().filter(|_| operation.attempts > 0 && since.plus_ms(RETRY_MS) <= now)?;
+    // No other repair takes the place of a reset that an operator has requested.
+    let needs_operator = || {
+        (operation.cause, operation.step()) == (Cause::Operator, Some(Step::ResetGpu))
+            && is_reset_refused(fleet, node)
+    };
+    let is_due = || since.plus_ms(RETRY_MS) <= now || needs_operator();
+    let step = operation.step().filter(|_| operation.attempts > 0 && is_due())?;
     let (id, message) = (operation.id, &operation.message);
     let text = format!(
         "operation {id} on node {} retries step {step}, which could not run: {message}",
@@ -146,7 +160,7 @@ fn stopped(gate: &Gate<'_>, node: &Node, operation: &Operation, wait: &Wait) -> 
     }
     let denial = wait.denial()?;
     let lasting = match denial.rule {
-        GateRule::Suspended if gate.fleet().adoption().is_some() => LONG,
+        GateRule::Suspended if gate.fleet().adoption().is_some() || node.is_unconfirmed() => LONG,
         GateRule::Observe => Duration::ZERO,
         GateRule::Breaker if gate.fleet().stopped_by(node, gate.now()).is_none() => SHORT,
         GateRule::Breaker | GateRule::Pause => LONG,

@@ -1,7 +1,7 @@
 //! Converts instances to API messages.
 
-use navarch_fleet::{FleetState, Instance, LogTime};
-use navarch_proto::api;
+use navarch_fleet::{FleetState, Instance, LogTime, shell_command};
+use navarch_proto::{api, fleet::act::State};
 
 /// Converts the instance to its API message, without its pool's labels.
 fn record_info(instance: &Instance) -> api::InstanceInfo {
@@ -21,6 +21,7 @@ fn record_info(instance: &Instance) -> api::InstanceInfo {
         provider_ref: instance.provider_ref.as_ref().map(ToString::to_string).unwrap_or_default(),
         revision: instance.revision.0,
         price_per_hour: instance.price_per_hour,
+        stopped: instance.is_stopped(),
         ..api::InstanceInfo::default()
     }
 }
@@ -35,5 +36,21 @@ pub fn instance_info(fleet: &FleetState, instance: &Instance) -> api::InstanceIn
         labels: labels.unwrap_or_default().into_iter().collect(),
         observed: fleet.provider_spec(instance.provider.as_str()).is_some_and(|one| one.observes()),
         ..record_info(instance)
+    }
+}
+
+/// Says what the termination of the instance's machine waits for.
+pub fn termination_wait(fleet: &FleetState, instance: &Instance) -> String {
+    let (id, act) = (instance.id.as_str(), instance.act());
+    if fleet.node_of_instance(id).is_some_and(|node| node.delays_termination()) {
+        let command = shell_command("instance terminate", id);
+        return format!(
+            "work that has started since the drain to end; `{command} --force` ends it"
+        );
+    }
+    let verb = if act.state() == State::Accepted { "finish" } else { "accept" };
+    match act.answer.as_str() {
+        "" => "the provider to confirm the termination".to_owned(),
+        answer => format!("the provider to {verb} the termination; its last answer was: {answer}"),
     }
 }

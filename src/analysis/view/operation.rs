@@ -9,6 +9,7 @@ use navarch_proto::{
     fleet::not_ready::Verdict,
 };
 
+use super::instance::termination_wait;
 use crate::plan::{
     decision::{Obstacle, Wait, decide},
     permission::deadline_advice,
@@ -151,10 +152,8 @@ pub fn operation_info(
             info.message = format!("would run {plan}, but {denial}{note}");
         }
         Obstacle::Gate(denial) => (info.message, info.next_at) = (denial.reason, until),
-        Obstacle::Work(text) | Obstacle::Leader(text) => {
-            (info.message, info.deadline) = (text, until)
-        }
         Obstacle::Result => {}
+        other => (info.message, info.deadline) = (other.logged_text().to_owned(), until),
     }
     info
 }
@@ -224,6 +223,15 @@ fn agent_activity(
     if step == Step::Reboot && has_rebooted && !node.is_lost() {
         let text = "the machine has rebooted; waiting up to 10 minutes for all of its GPUs";
         return (text.to_owned(), expires);
+    }
+    let command = operation.command.as_ref().and_then(|id| fleet.command(id.as_str()));
+    if command.is_some_and(|one| one.is_under_way()) {
+        let what = if step == Step::Reboot {
+            "the machine to return from its reboot"
+        } else {
+            "the reset of the GPUs to end"
+        };
+        return (format!("waiting for {what}"), expires);
     }
     let work = node.scheduler.as_ref().map_or("", |status| &status.waits_for);
     let may_wait = !node.is_lost() && !fleet.is_past_deadline(node, fleet.log_time());
@@ -305,11 +313,11 @@ fn activity(
         (Step::Verify, _) => "waiting for a health report",
         (Step::HandOver, _) => "asking the machine's owner to replace it",
         (Step::AwaitOwner, _) => operation.replace_method().map_or("", |one| one.wait()),
-        (Step::Terminate, _) if node.delays_termination() => {
-            let text = "waiting for work that has started since the drain to end".to_owned();
-            return (text, fleet.operation_deadline(node, operation, fleet.log_time()));
+        (Step::Terminate, _) => {
+            let text = fleet.instance_of(node).map_or_default(|one| termination_wait(fleet, one));
+            let deadline = fleet.operation_deadline(node, operation, fleet.log_time());
+            return (format!("waiting for {text}"), deadline.filter(|_| node.delays_termination()));
         }
-        (Step::Terminate, _) => "waiting for the provider to confirm the termination",
     };
     (text.to_owned(), deadline)
 }

@@ -9,7 +9,7 @@ use navarch_store::liveness::interval_hint_ms;
 use tonic::{Code, Status};
 use tonic_types::{ErrorDetails, StatusExt as _};
 
-use super::{poll_commands::deliverable, unchanged_reports::health_version};
+use super::{memos, poll_commands::deliverable, unchanged_reports::health_version};
 use crate::{
     auth::principal::agent_author,
     call::{Answer, Call, register_after, require_node_id},
@@ -59,15 +59,11 @@ pub(crate) async fn heartbeat(
         call.api.clock_skews.note(&request.node_id, times, rule);
     }
     registration?;
-    let mut index = view.index;
-    if node.is_lost() {
-        let author = agent_author(&request.node_id);
-        let clear = ClearLost { node_id: request.node_id, seen_ms: now_ms };
-        index = call.propose(Kind::ClearLost(clear), &author).await?.index;
-    }
+    let index = record_return(&call, &view.fleet, node, now_ms).await?.unwrap_or(view.index);
     let is_balanced = call.context.address_count == 1 && !knows_one;
     let message = HeartbeatResponse {
         acknowledged: true,
+        wants_report: node.is_unconfirmed(),
         next_interval_ms: hint_ms,
         report_interval_ms: if is_asked { report_interval_ms(&view.fleet) } else { 0 },
         health_version: match call.context.address_count {
@@ -80,6 +76,23 @@ pub(crate) async fn heartbeat(
         wanted_evidence: view.fleet.wanted_evidence(node, call.now()),
     };
     Ok(Answer { message, index })
+}
+
+/// Logs a heartbeat that ends a loss or confirms the node, and returns the index of the last entry.
+async fn record_return(
+    call: &Call,
+    fleet: &FleetState,
+    node: &Node,
+    seen_ms: u64,
+) -> Result<Option<u64>, Status> {
+    let found = node
+        .is_lost()
+        .then(|| Kind::ClearLost(ClearLost { node_id: node.id.to_string(), seen_ms }));
+    let mut index = None;
+    for kind in found.into_iter().chain(memos::after_heartbeat(fleet, node)) {
+        index = Some(call.propose(kind, &agent_author(node.id.as_str())).await?.index);
+    }
+    Ok(index)
 }
 
 /// Returns the error on which agents register again. Go daemons never do, so after a
@@ -129,7 +142,9 @@ fn require_complete_registration(
     let (incomplete, now_ms) =
         (&call.api.dispatch.incomplete_registrations, call.api.store.log_time_ms());
     let metrics = request.metrics.as_ref();
-    let mut delay = incomplete.request(fleet, node, metrics, now_ms);
+    let mut delay = incomplete
+        .request_boot_id(fleet, node, now_ms)
+        .or_else(|| incomplete.request(fleet, node, metrics, now_ms));
     if delay.is_none() && request.has_unstored_gpu_identity {
         delay = incomplete.request_gpu_identity(fleet, node, metrics, now_ms);
     }

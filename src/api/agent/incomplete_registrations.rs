@@ -4,7 +4,7 @@
 
 use std::{collections::HashMap, time::Duration};
 
-use navarch_fleet::{AGENT_LABEL, Cause, FleetState, InstanceState, Node, NodeNumber};
+use navarch_fleet::{AGENT_LABEL, Cause, FleetState, InstanceState, Node, NodeNumber, Step};
 use navarch_host::{Mutex, MutexGuard};
 use navarch_proto::api::NodeMetrics;
 
@@ -87,6 +87,24 @@ impl IncompleteRegistrations {
         let is_due = node.operation().is_none() && can_register_safely(fleet, node, metrics);
         let rate = fleet.settings().max_registrations_per_second;
         is_due.then(|| self.lock().take_turn(now_ms, rate))?
+    }
+
+    /// Like [`Self::request`], for a node that could not be rebooted, and has not registered since a
+    /// restore. The snapshot may have an earlier boot ID.
+    pub(crate) fn request_boot_id(
+        &self,
+        fleet: &FleetState,
+        node: &Node,
+        now_ms: u64,
+    ) -> Option<Duration> {
+        let operation =
+            node.operation().filter(|_| node.registered_at.as_ms() < fleet.restored_ms())?;
+        let is_due = operation.step() == Some(Step::Reboot)
+            && operation.attempts > 0
+            && operation.command.is_none()
+            && !node.is_lost();
+        is_due
+            .then(|| self.lock().take_turn(now_ms, fleet.settings().max_registrations_per_second))?
     }
 
     fn lock(&self) -> MutexGuard<'_, Records> {

@@ -16,6 +16,7 @@ mod list_instances;
 mod list_nodes;
 pub(super) mod machine_checks;
 pub(super) mod majorities;
+mod memos;
 mod node_secret;
 pub(super) mod pending_reports;
 mod poll_commands;

@@ -7,7 +7,7 @@ use navarch_store::{Committed, ProposeError};
 use tonic::Status;
 
 use super::{
-    gpu_driver, machine_checks,
+    gpu_driver, machine_checks, memos,
     register_node::seconds,
     unchanged_reports::{health_version, unchanged_view},
 };
@@ -33,8 +33,12 @@ pub(crate) async fn report_health(
     for _ in 0..MAX_EVALUATIONS {
         let (verdict, proposal) = evaluate(&call, &request).await?;
         match record(&call, proposal).await {
-            Ok(committed) => {
+            Ok(mut committed) => {
                 call.api.metrics.health.record(&verdict);
+                let confirmation = memos::after_report(&call.api.store.view().fleet, &request);
+                if let Some(kind) = confirmation {
+                    committed = call.propose(kind, &agent_author(&request.node_id)).await?;
+                }
                 let message = response(&call, &request.node_id, &committed);
                 return Ok(Answer { message, index: committed.index });
             }
@@ -72,6 +76,7 @@ fn response(call: &Call, node_id: &str, committed: &Committed) -> ReportHealthRe
     let node = fleet.node(node_id).filter(|_| call.context.address_count > 0);
     ReportHealthResponse {
         acknowledged: true,
+        memo: fleet.node(node_id).and_then(|node| memos::for_agent(&fleet, node)),
         node_status: committed.accepted.node_status,
         machine_checks_digest: machine_checks::digest(&call.api, node_id),
         health_version: node.map_or(0, |node| health_version(&call.api, &fleet, node)),

@@ -26,6 +26,7 @@ pub(super) fn unchanged_view(call: &Call, verdict: &RecordVerdict) -> Option<Vie
 pub(super) fn health_version(api: &Api, fleet: &FleetState, node: &Node) -> u64 {
     let is_settled = node.health.verdict == HealthStatus::Healthy
         && !node.wants_attention()
+        && !node.is_unconfirmed()
         && node.operation().is_none()
         && !api.clock_skews.has(node.id.as_str());
     if !is_settled {

@@ -23,7 +23,7 @@ struct Pool {
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct Held {
     pool: String,
-    kind: &'static str,
+    kind: String,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
@@ -100,7 +100,12 @@ pub(crate) fn of_fleet(registry: &mut Registry, api: &Api, view: &View, now: Log
             utilization.get_or_create(&Pool { pool: name.clone() }).set(f64::from(busy) / 100.0);
         }
         if !pool.held_reason.is_empty() {
-            held.get_or_create(&Held { pool: name, kind: hold_label(&pool.held_reason) }).set(1);
+            let kind = if pool.held_kind.is_empty() {
+                hold_label(&pool.held_reason)
+            } else {
+                &pool.held_kind
+            };
+            held.get_or_create(&Held { pool: name, kind: kind.to_owned() }).set(1);
         }
     }
     registry.register(

@@ -73,7 +73,7 @@ fn class(state: NodeState) -> Option<&'static str> {
         NodeState::Cordoned | NodeState::NotReady => "cordoned",
         NodeState::Draining | NodeState::Drained => "draining",
         NodeState::Unhealthy | NodeState::Lost => "unhealthy",
-        NodeState::Silent => "silent",
+        NodeState::Silent | NodeState::Unconfirmed => "silent",
         NodeState::Terminated => return None,
     })
 }

@@ -113,6 +113,7 @@ pub(super) fn why(node: &Node, ctx: &PageContext) -> Html {
         (NodeState::Unhealthy | NodeState::Degraded, ..) => node.health.description(),
         (_, Liveness::Lost(loss), _) => loss.reason.to_string(),
         (NodeState::Silent, ..) => "no heartbeat".to_owned(),
+        (NodeState::Unconfirmed, ..) => "no report since the restore".to_owned(),
         (NodeState::NotReady, _, Some(one)) => {
             format!("the scheduler cannot use the node: {}", one.reason)
         }

@@ -39,7 +39,7 @@ impl Square {
             (NodeState::Draining | NodeState::Drained, _) => "h",
             (NodeState::Cordoned | NodeState::NotReady | NodeState::Terminated, _) => "k",
             (NodeState::Spare, _) => "r",
-            (NodeState::Active, None) => "u",
+            (NodeState::Unconfirmed, _) | (NodeState::Active, None) => "u",
             (NodeState::Active, Some(0)) => "a",
             (NodeState::Active, Some(1)) => "b",
             (NodeState::Active, Some(2)) => "c",

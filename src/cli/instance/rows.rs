@@ -32,7 +32,11 @@ impl Record for InstanceInfo {
     fn cells(&self, now_ms: u64) -> Vec<Cell> {
         vec![
             self.instance_id.as_str().into(),
-            state(self.state()),
+            if self.stopped && self.state() == InstanceState::Running {
+                Cell::styled("Stopped", CellStyle::Bad)
+            } else {
+                state(self.state())
+            },
             self.pool_name.as_str().into(),
             self.provider.as_str().into(),
             self.region.as_str().into(),

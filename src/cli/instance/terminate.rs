@@ -63,15 +63,7 @@ impl TerminateArguments {
             ));
         }
         if self.confirmation.dry_run {
-            invocation.printer.list(&instances, "no instances")?;
-            let nodes: Vec<_> = instances
-                .iter()
-                .filter(|one| has_node(one))
-                .map(|one| one.node_id.clone())
-                .collect();
-            crate::scheduler::print_at_stake(&nodes, invocation).await;
-            message(&format!("without --dry-run, this {what}; nothing was changed"));
-            return Ok(());
+            return self.preview(&instances, &what, invocation).await;
         }
         let ids: Vec<_> = instances.iter().map(|one| one.instance_id.clone()).collect();
         self.confirmation.ask(&what, &ids).await?;
@@ -97,6 +89,28 @@ impl TerminateArguments {
         }
         invocation.printer.results(&done, self.instance_id.len() > 1)?;
         Failure::of_many(failures, instances.len())
+    }
+
+    /// Prints the dry run.
+    async fn preview(
+        &self,
+        instances: &[api::InstanceInfo],
+        what: &str,
+        invocation: &mut Invocation,
+    ) -> Result<(), Failure> {
+        invocation.printer.list(instances, "no instances")?;
+        let is_pending = |one: &&api::InstanceInfo| one.state() == api::InstanceState::Terminating;
+        for instance in instances.iter().filter(is_pending).filter(|_| !self.force) {
+            let id = &instance.instance_id;
+            message(&format!(
+                "instance {id} is already terminating; only --force ends a job that delays that"
+            ));
+        }
+        let nodes: Vec<_> =
+            instances.iter().filter(|one| has_node(one)).map(|one| one.node_id.clone()).collect();
+        crate::scheduler::print_at_stake(&nodes, invocation).await;
+        message(&format!("without --dry-run, this {what}; nothing was changed"));
+        Ok(())
     }
 
     /// Says what the command does to `instances` and their jobs.
@@ -191,6 +205,10 @@ impl TerminateArguments {
             reason,
             force: self.force,
             after_deadline,
+            deadline_ms: self.deadline.filter(|one| !one.is_zero()).map_or(0, |deadline| {
+                duration::millis(deadline.saturating_sub(invocation.clock.now().since(began)))
+                    .max(1)
+            }),
         };
         let answer = invocation
             .call::<TerminateInstance>(&format!("terminate instance {id}"), request)

@@ -145,6 +145,7 @@ fn warnings(node: &NodeInfo) -> String {
 pub(crate) fn outage_reason(node: &NodeInfo) -> &str {
     match NodeState::of_info(node) {
         NodeState::Silent | NodeState::Lost => "no heartbeat",
+        NodeState::Unconfirmed => "no report since the restore",
         NodeState::NotReady => "the scheduler cannot use the node",
         NodeState::Cordoned if !node.cordoned_in_scheduler.is_empty() => {
             &node.cordoned_in_scheduler
@@ -166,6 +167,7 @@ pub(crate) fn state_style(state: NodeState) -> CellStyle {
 fn health(node: &NodeInfo) -> Cell {
     let has_fault = !node.unhealthy_reasons.is_empty();
     let status = match NodeState::of_info(node) {
+        NodeState::Unconfirmed => HealthStatus::Unknown,
         _ if has_fault => HealthStatus::Unhealthy,
         NodeState::Silent => HealthStatus::Unknown,
         _ => node.health_status(),

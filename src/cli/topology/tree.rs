@@ -17,7 +17,7 @@ use crate::{
 /// Maximum number of nodes with an unknown location to list by ID, unless the output is wide.
 const NAMED: usize = 5;
 /// The node states and their columns. Each node is counted in exactly one.
-const STATES: [(NodeState, &str); 10] = [
+const STATES: [(NodeState, &str); 11] = [
     (NodeState::Active, "Active"),
     (NodeState::Degraded, "Degraded"),
     (NodeState::Spare, "Spare"),
@@ -25,6 +25,7 @@ const STATES: [(NodeState, &str); 10] = [
     (NodeState::Cordoned, "Cordoned"),
     (NodeState::Drained, "Drained"),
     (NodeState::Draining, "Draining"),
+    (NodeState::Unconfirmed, "Unconfirmed"),
     (NodeState::Silent, "Silent"),
     (NodeState::Lost, "Lost"),
     (NodeState::Unhealthy, "Unhealthy"),

@@ -130,6 +130,10 @@ async fn acknowledgment_of_a_breaker_also_resolves_the_earlier_alerts_of_its_nod
 #[tokio::test(flavor = "current_thread")]
 async fn breaker_pages_only_while_its_nodes_fail_and_again_when_more_of_them_do() {
     let (mut fleet, key) = (Fixture::new().await, "breaker/domain rack-7");
+    for node in ["s0", "s1"] {
+        fleet.register_with(&[("navarch.topology", "rack-7")], node, "boot");
+    }
+    fleet.break_nodes(0..2).await;
     fleet.lead_with_alerts_only();
     for (silent, is_calm, seconds, pages) in [
         (12, false, 120, false),
@@ -157,7 +161,9 @@ async fn breaker_pages_only_while_its_nodes_fail_and_again_when_more_of_them_do(
 async fn acknowledgment_of_a_short_pool_outlasts_a_retry_but_not_a_larger_shortage() {
     let mut fleet = Fixture::new().await;
     fleet.lead_with_alerts_only();
-    let hold = |reason: &str| Kind::HoldPool(HoldPool { pool: "a".into(), reason: reason.into() });
+    let hold = |reason: &str| {
+        Kind::HoldPool(HoldPool { pool: "a".into(), reason: reason.into(), kind: String::new() })
+    };
     fleet.scale(7);
     fleet.world.accept(hold("sold out"));
     fleet.acknowledge("pool-short/a", 9 * HOUR).await;

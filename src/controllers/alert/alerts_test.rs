@@ -18,8 +18,13 @@ fn keys(world: &TestFleet) -> Vec<String> {
 #[tokio::test(flavor = "current_thread")]
 async fn pool_below_target_fires_one_alert_after_thirty_minutes() {
     let world = TestFleet::new(vec![pool("a", 2, 5)]);
-    let hold =
-        |reason: &str| Kind::HoldPool(HoldPool { pool: "a".to_owned(), reason: reason.to_owned() });
+    let hold = |reason: &str| {
+        Kind::HoldPool(HoldPool {
+            pool: "a".to_owned(),
+            reason: reason.to_owned(),
+            kind: String::new(),
+        })
+    };
     world.accept(hold("no capacity"));
     let mut controller = Alerts::default();
     world.reconcile(&mut controller);
@@ -48,7 +53,11 @@ async fn pool_that_cannot_launch_its_spare_is_short() {
     spec.spares = 1;
     let world = TestFleet::new(vec![spec]);
     world.running("i1", "a");
-    world.accept(Kind::HoldPool(HoldPool { pool: "a".to_owned(), reason: "sold out".to_owned() }));
+    world.accept(Kind::HoldPool(HoldPool {
+        pool: "a".to_owned(),
+        reason: "sold out".to_owned(),
+        kind: String::new(),
+    }));
     let problems = list_problems(&world.fleet(), world.store.log_time());
     assert_eq!(problems[0].text, "pool a has 1 of 2 machines, including spares: sold out");
 }

@@ -3,7 +3,9 @@
 use std::collections::{BTreeSet, HashMap, HashSet};
 
 use imbl::OrdMap;
-use navarch_fleet::{BreakerKey, BreakerScope, Domain, FleetState, InstanceState, LogTime, Node};
+use navarch_fleet::{
+    BreakerKey, BreakerScope, Domain, FleetState, InstanceState, LogTime, Node, Presence,
+};
 use navarch_store::liveness::{self, LastHeartbeat, Liveness};
 
 use super::missing_instances::MissingInstances;
@@ -25,7 +27,7 @@ pub(crate) struct NodeHeartbeat<'a> {
     pub(crate) silent: bool,
     /// How long the node may be silent before it is declared lost.
     pub(crate) timeout_ms: u64,
-    /// When the node's breaker last closed. Earlier silence does not count toward the timeout.
+    /// When the node's breaker last closed, or adopt mode ended. Earlier silence does not count toward the timeout.
     resumed_ms: u64,
     /// Whether the node is lost and its instance is no longer running or already has a running
     /// replacement.
@@ -96,7 +98,8 @@ impl<'a> HeartbeatSnapshot<'a> {
     fn expects_heartbeats(&self, node: &Node) -> bool {
         let instance = node.instance_id.as_ref();
         let leaves = || instance.is_some_and(|id| self.inactive_instances.contains(id.as_str()));
-        !node.is_gone() && (node.is_lost() || !leaves())
+        let is_removed = instance.is_none() && self.fleet.presence(node, false) == Presence::Gone;
+        !node.is_gone() && !is_removed && (node.is_lost() || !leaves())
     }
 
     fn status_of(&self, node: &'a Node) -> NodeHeartbeat<'a> {
@@ -122,7 +125,7 @@ impl<'a> HeartbeatSnapshot<'a> {
             last_seen_ms,
             silent: silent_ms >= silence_ms(interval_ms).max(least_ms) || self.is_missing(node),
             timeout_ms: liveness::timeout_ms(self.fleet.settings(), interval_ms).max(2 * least_ms),
-            resumed_ms: self.close_times.of_node(node),
+            resumed_ms: self.close_times.of_node(node).max(node.resumed_ms()),
             replaced: node.is_lost() && self.is_replaced(node),
         }
     }

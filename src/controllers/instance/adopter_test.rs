@@ -140,6 +140,7 @@ fn only_allowlisted_controllers_run_while_machines_are_imported_after_a_restore(
         .map(|controller| controller.name())
         .collect();
     let expected = [
+        "scheduler-nodes",
         "drainer",
         "silences",
         "operations",

@@ -1,4 +1,4 @@
-//! Terminations that were decided before the group reached its feature level.
+//! Terminations that were decided before the group reached feature level 4.
 //!
 //! Earlier levels ended jobs that today's rules protect, and never checked a decision again. Such a
 //! termination is therefore not sent until it has passed today's checks.
@@ -20,10 +20,11 @@ pub(super) fn is_pending(instance: &Instance) -> bool {
         && instance.may_have_machine()
 }
 
-/// Returns the IDs of the instances whose termination is older than the last rise of the level.
+/// Returns the IDs of the instances whose termination is older than the rise to level 4.
 pub(super) fn find(fleet: &FleetState) -> BTreeSet<String> {
     let events = fleet.events_since(0, usize::MAX);
-    let rise = events.filter(|event| event.kind == EventKind::LevelRaised.as_str()).last();
+    let rise = events.filter(|event| event.kind == EventKind::LevelRaised.as_str());
+    let rise = rise.filter(|event| event.changes.iter().any(|one| one.after == "4")).last();
     let risen_ms = rise.and_then(|event| event.time.as_ref()).map_or(0, to_unix_ms);
     [InstanceState::Failed, InstanceState::Terminating]
         .into_iter()

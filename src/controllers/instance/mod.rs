@@ -10,6 +10,7 @@
 //! | `bootstrap` | sets up new machines over SSH |
 //! | `orphan` | finds orphaned and vanished machines |
 
+mod acts;
 pub(crate) mod adopter;
 pub(crate) mod bootstrap;
 mod inherited;
@@ -17,4 +18,5 @@ pub(crate) mod launch;
 pub(crate) mod objections;
 pub(crate) mod orphan;
 mod ownership;
+mod termination_call;
 pub(crate) mod terminator;

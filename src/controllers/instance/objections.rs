@@ -1,19 +1,48 @@
 //! Finds what has come up since Navarch requested a termination that the provider has not accepted.
 
-use navarch_fleet::{Cause, FleetState, Instance, LogTime, Occupancy};
+use navarch_fleet::{Cause, FleetState, Instance, InstanceState, LogTime, Occupancy};
+use navarch_proto::fleet::{Act, act::State};
 
 use crate::scheduler::schedulers::Schedulers;
 
 /// For how long the checks that preceded a termination still count, in milliseconds.
 const CHECKED_MS: u64 = 10_000;
 
-/// Returns what has changed since an operation requested the instance's termination, and would have
-/// kept it from doing so.
+const NEEDED: &str = "the pool needs the machine again";
+
+/// Counts the machines that a pool gets back if it needs them, because the provider has not accepted
+/// their termination.
+pub(super) fn returning(fleet: &FleetState, pool: &str) -> u32 {
+    let is_refused = |act: &Act| {
+        let is_retry = act.state() == State::Sent
+            && !act.answer.is_empty()
+            && fleet.log_time_ms() <= act.since_ms.saturating_add(CHECKED_MS);
+        act.state() == State::Refused || is_retry
+    };
+    let is_surplus = |one: &Instance| {
+        let operation = fleet.node_being_terminated(one).and_then(|node| node.operation());
+        (one.is_revocable && one.act().is_surplus)
+            || operation.is_some_and(|one| one.cause == Cause::ScaleDown)
+    };
+    let all = fleet.instances_in_state(InstanceState::Terminating).filter(|one| {
+        one.pool.as_str() == pool
+            && one.logged_act().is_some_and(is_refused)
+            && is_surplus(one)
+            && is_needed(fleet, one)
+    });
+    u32::try_from(all.count()).unwrap_or(u32::MAX)
+}
+
+/// Returns what has changed since an operation or a scale-down requested the instance's termination,
+/// and would have kept it from doing so.
 pub(crate) fn of_operation(
     fleet: &FleetState,
     instance: &Instance,
     now: LogTime,
 ) -> Option<String> {
+    if instance.is_revocable && instance.act().is_surplus {
+        return is_needed(fleet, instance).then(|| NEEDED.to_owned());
+    }
     let node = fleet.node_being_terminated(instance)?;
     let change = match node.operation()?.cause {
         // An orphan stays `terminating`, and the check of its work comes before each request.
@@ -22,7 +51,7 @@ pub(crate) fn of_operation(
         _ if node.delays_termination() && !is_final(fleet, instance) => {
             "work has started on the node"
         }
-        Cause::ScaleDown if is_needed(fleet, instance) => "the pool needs the machine again",
+        Cause::ScaleDown if is_needed(fleet, instance) => NEEDED,
         // A free node's replacement continues, so that a flapping check cannot start it over and over.
         Cause::Fault if node.faults().next().is_none() && !node.terminates_if_free() => {
             "the node's fault has cleared"
@@ -57,7 +86,7 @@ fn is_needed(fleet: &FleetState, instance: &Instance) -> bool {
 }
 
 /// Returns why a machine that no operation has drained must stay for now, such as one without a node.
-/// It has no state to return to, so its termination only waits.
+/// Its termination only waits.
 pub(super) fn without_operation(
     fleet: &FleetState,
     schedulers: &Schedulers,

@@ -5,26 +5,25 @@ use std::{
 };
 
 use async_trait::async_trait;
-use navarch_config::ProviderType;
-use navarch_fleet::{
-    Cause, EventKind, FleetState, Instance, InstanceState, LogTime, ProviderName, Step,
-};
+
+use navarch_fleet::{Cause, EventKind, FleetState, Instance, InstanceState, LogTime, ProviderName};
 use navarch_host::Instant;
 use navarch_proto::fleet::{
-    RecordTermination, TerminateInstance, WithdrawTermination, proposal::Kind,
+    RecordTermination, TerminateInstance, WithdrawTermination, act::State, proposal::Kind,
 };
-use navarch_provider::{
-    Machine, MachineState, ProviderError, RetryAdvice, Termination, timestamp::millis,
-};
+use navarch_provider::{ProviderError, RetryAdvice, timestamp::millis};
 use navarch_store::leader::{Controller, LeaderSession, Report};
 
-use super::{inherited, objections};
+use super::{
+    acts::{Acts, progress},
+    inherited, objections,
+    termination_call::{Attempted, TerminationCall, TerminationStatus, wait},
+};
 use crate::{
     periods::{BUSY_PERIOD, IDLE_PERIOD},
     provider::{
         in_flight_calls::{Due, InFlightCalls},
         providers::Providers,
-        rate_limited_provider::RateLimitedProvider,
     },
     scheduler::schedulers::Schedulers,
 };
@@ -51,13 +50,12 @@ const PASS_TIMEOUT: Duration = Duration::from_secs(5);
 pub(crate) struct Terminator {
     providers: Arc<Providers>,
     schedulers: Schedulers,
-    calls: InFlightCalls<Result<TerminationStatus, ProviderError>>,
+    calls: InFlightCalls<Attempted>,
     /// The termination progress of each instance in this leader session.
     attempts: BTreeMap<String, TerminationAttempt>,
-    /// When this controller first ran. It knows of every request since then.
-    started_at: Option<LogTime>,
-    /// The instances whose pending termination an earlier feature level decided.
-    inherited: BTreeSet<String>,
+    acts: Acts,
+    /// The instances whose pending termination a level below 4 decided, once they have been found.
+    inherited: Option<BTreeSet<String>>,
 }
 
 #[derive(Clone, Copy)]
@@ -65,79 +63,23 @@ struct TerminationAttempt {
     not_before: Instant,
     /// Since when the provider has consistently reported the machine as not found.
     missing_since: Option<Instant>,
-    receipt: Receipt,
-}
-
-/// Whether the provider has the request to terminate a machine.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Receipt {
-    /// It has not, so the termination can be withdrawn.
-    Lacking,
-    /// A call had no clear answer, or an earlier leader may have made one. The value says since when
-    /// the machine has been running without a further request.
-    Unknown(Option<Instant>),
-    Accepted,
-}
-
-impl Receipt {
-    fn after(self, answer: &Result<TerminationStatus, ProviderError>, now: Instant) -> Self {
-        match (self, answer) {
-            (Self::Accepted, _) => self,
-            (_, Err(error)) if error.conclusion() != RetryAdvice::Ambiguous => self,
-            (_, Err(_) | Ok(TerminationStatus::Missing)) => Self::Unknown(None),
-            (Self::Lacking, Ok(TerminationStatus::NotRequested)) => self,
-            (Self::Unknown(since), Ok(TerminationStatus::NotRequested)) => {
-                let is_over = since.is_some_and(|at| now.since(at) >= RUNNING_FOR);
-                if is_over { Self::Lacking } else { Self::Unknown(since.or(Some(now))) }
-            }
-            (_, Ok(_)) => Self::Accepted,
-        }
-    }
-}
-
-/// The provider's status of a machine that is being terminated.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum TerminationStatus {
-    /// The machine is terminated. The value is the termination time, or 0 if unknown.
-    Gone(u64),
-    Present,
-    /// A provider that is no cloud has begun, and may need another request, such as to retry a wipe.
-    Begun,
-    /// A cloud is shutting the machine down, and needs no further request.
-    ShuttingDown,
-    /// The provider has no such machine.
-    Missing,
-    /// The machine exists, and no request was sent.
-    NotRequested,
-}
-
-impl TerminationStatus {
-    /// Returns the status of a machine whose termination is not requested this time.
-    fn without_request(self, receipt: Receipt) -> Self {
-        if self == Self::Present && receipt != Receipt::Accepted {
-            Self::NotRequested
-        } else {
-            self
-        }
-    }
+    /// Since when the machine has been running without a request, although one may have been sent.
+    running_since: Option<Instant>,
 }
 
 impl Terminator {
     pub(crate) fn new(providers: Arc<Providers>, schedulers: Schedulers) -> Self {
         let (calls, attempts) = (InFlightCalls::new(), BTreeMap::new());
-        Self {
-            providers,
-            schedulers,
-            calls,
-            attempts,
-            started_at: None,
-            inherited: BTreeSet::new(),
-        }
+        Self { providers, schedulers, calls, attempts, acts: Acts::default(), inherited: None }
+    }
+
+    fn is_inherited(&self, instance: &Instance) -> bool {
+        self.inherited.as_ref().is_some_and(|all| all.contains(instance.id.as_str()))
     }
 
     /// Makes the inherited terminations revocable, before this leader's first attempt at each.
     fn take_overs(&self, fleet: &FleetState) -> Vec<Kind> {
-        let untried = self.inherited.iter().filter(|id| !self.attempts.contains_key(*id));
+        let untried = self.inherited.iter().flatten().filter(|id| !self.attempts.contains_key(*id));
         untried
             .filter_map(|id| fleet.instance(id))
             .filter(|instance| {
@@ -149,8 +91,10 @@ impl Terminator {
 
     /// Withdraws the terminations that the provider has refused, and that would not start now.
     fn withdrawals(&self, fleet: &FleetState, now: LogTime) -> Vec<Kind> {
-        let refused = self.attempts.iter().filter(|(_, one)| one.receipt == Receipt::Lacking);
-        let instances = refused.filter_map(|(id, _)| fleet.instance(id));
+        let instances = self.attempts.keys().filter_map(|id| fleet.instance(id));
+        let instances = instances.filter(|one| {
+            one.state == InstanceState::Terminating && !self.acts.of(fleet, one).may_have_effect()
+        });
         // An orphan never was a running instance, so its termination only waits.
         let is_orphan = |one: &Instance| {
             let operation = fleet.node_being_terminated(one).and_then(|node| node.operation());
@@ -159,7 +103,7 @@ impl Terminator {
         let instances = instances.filter(|one| !self.calls.has(one) && !is_orphan(one));
         let mut pools = BTreeSet::new();
         let withdrawals = instances.filter_map(|instance| {
-            let why = match self.inherited.contains(instance.id.as_str()) {
+            let why = match self.is_inherited(instance) {
                 true => inherited::withdrawal_reason(fleet, instance),
                 false => None,
             };
@@ -185,27 +129,25 @@ impl Terminator {
         let fleet = leader.view().fleet;
         let clock = leader.store().clock().clone();
         let until = clock.now() + PASS_TIMEOUT;
-        self.inherited
-            .retain(|id| fleet.instance(id).is_some_and(|one| inherited::is_pending(one)));
+        if let Some(inherited) = &mut self.inherited {
+            inherited.retain(|id| fleet.instance(id).is_some_and(|one| inherited::is_pending(one)));
+        }
         let mut due = self.due(&fleet, clock.now());
-        let opened_at = fleet.session().opened_at;
-        let started_at = *self.started_at.get_or_insert(LogTime::from_ms(leader.now_ms()));
         loop {
             let providers = Arc::clone(&self.providers);
             let provider_of = |name: &ProviderName| providers.get(&fleet, name.as_str());
-            let (attempts, schedulers) = (&mut self.attempts, &self.schedulers);
-            let inherited = &self.inherited;
+            let Self { schedulers, acts, inherited, attempts, .. } = self;
             self.calls.begin(&mut due, provider_of, |provider, instance| {
-                // A previous leader may already have sent the termination request.
-                let since = instance.state_since.plus_ms(millis(POLL_INTERVAL));
-                let may_be_sent = since <= started_at || instance.state_since < opened_at;
-                let receipt = if may_be_sent { Receipt::Unknown(None) } else { Receipt::Lacking };
-                let first =
-                    TerminationAttempt { not_before: clock.now(), missing_since: None, receipt };
-                let receipt = attempts.entry(instance.id.to_string()).or_insert(first).receipt;
-                let is_inherited = inherited.contains(instance.id.as_str());
-                let (leader, schedulers) = (leader.clone(), schedulers.clone());
-                terminate_and_check(leader, schedulers, provider, instance, receipt, is_inherited)
+                let id = instance.id.as_str();
+                let first = TerminationAttempt {
+                    not_before: clock.now(),
+                    missing_since: None,
+                    running_since: None,
+                };
+                attempts.entry(id.to_owned()).or_insert(first);
+                let is_inherited = inherited.as_ref().is_some_and(|all| all.contains(id));
+                let (leader, schedulers, acts) = (leader.clone(), schedulers.clone(), acts.clone());
+                TerminationCall { leader, schedulers, acts, instance, is_inherited }.run(provider)
             });
             let Some((instance, answer)) = self.calls.next(&clock, until).await else { break };
             self.conclude(leader, &instance, answer, report).await;
@@ -256,65 +198,81 @@ impl Terminator {
         false
     }
 
-    async fn conclude(
+    /// Updates what this leader knows of a termination, and returns the termination's state.
+    fn note(
         &mut self,
         leader: &LeaderSession,
-        instance: &Instance,
-        answer: Result<TerminationStatus, ProviderError>,
-        report: &mut Report,
-    ) {
-        let id = instance.id.as_str();
+        id: &str,
+        attempted: &Attempted,
+    ) -> (TerminationAttempt, State) {
         let now = leader.store().clock().now();
         let previous = self.attempts.get(id);
-        let before = previous.and_then(|attempt| attempt.missing_since);
-        let receipt =
-            previous.map_or(Receipt::Unknown(None), |one| one.receipt).after(&answer, now);
-        let (missing_since, pause) = match &answer {
-            Ok(
-                TerminationStatus::Gone(_)
-                | TerminationStatus::Present
-                | TerminationStatus::Begun
-                | TerminationStatus::NotRequested,
-            ) => (None, POLL_INTERVAL),
+        let (missing, running) =
+            previous.map_or((None, None), |one| (one.missing_since, one.running_since));
+        let (missing_since, pause) = match &attempted.answer {
             Ok(TerminationStatus::ShuttingDown) => {
                 let count = leader.view().fleet.instance_count_in_state(InstanceState::Terminating);
                 (None, POLL_INTERVAL.max(POLL_SPACING * u32::try_from(count.min(240)).unwrap_or(0)))
             }
-            Ok(TerminationStatus::Missing) => (before.or(Some(now)), POLL_INTERVAL),
+            Ok(TerminationStatus::Missing) => (missing.or(Some(now)), POLL_INTERVAL),
+            Ok(_) => (None, POLL_INTERVAL),
             // An API error neither counts as "machine not found" nor resets the not-found timer.
-            Err(error) => (before, pause_after(error)),
+            Err(error) => (missing, pause_after(error)),
         };
-        let ended_ms = match answer {
+        let running_since = match &attempted.answer {
+            _ if attempted.state != State::Sent => None,
+            Ok(TerminationStatus::NotRequested) => running.or(Some(now)),
+            Err(error) if error.conclusion() != RetryAdvice::Ambiguous => running,
+            _ => None,
+        };
+        let had_no_effect = attempted.answer.is_ok()
+            && running_since.is_some_and(|at| now.since(at) >= RUNNING_FOR);
+        let attempt = TerminationAttempt { not_before: now + pause, missing_since, running_since };
+        self.attempts.insert(id.to_owned(), attempt);
+        (attempt, if had_no_effect { State::Refused } else { attempted.state })
+    }
+
+    async fn conclude(
+        &mut self,
+        leader: &LeaderSession,
+        instance: &Instance,
+        attempted: Attempted,
+        report: &mut Report,
+    ) {
+        let id = instance.id.as_str();
+        let (attempt, state) = self.note(leader, id, &attempted);
+        let mut answer = String::new();
+        let ended_ms = match attempted.answer {
             Ok(TerminationStatus::Gone(ended_ms)) => Some(ended_ms),
             Ok(TerminationStatus::NotRequested) => {
                 let (fleet, now) = (leader.view().fleet, LogTime::from_ms(leader.now_ms()));
-                let is_inherited = self.inherited.contains(id);
-                if let Some(why) = wait(&fleet, &self.schedulers, instance, is_inherited, now) {
+                if let Some(why) =
+                    wait(&fleet, &self.schedulers, instance, self.is_inherited(instance), now)
+                {
                     report.fail(format!("the termination of instance {id} waits: {why}"));
                 }
                 None
             }
-            Ok(
-                TerminationStatus::Present
-                | TerminationStatus::Begun
-                | TerminationStatus::ShuttingDown,
-            ) => None,
             Ok(TerminationStatus::Missing) => {
-                let lasted = missing_since.map(|at| now.since(at)).unwrap_or_default();
+                let now = leader.store().clock().now();
+                let lasted = attempt.missing_since.map(|at| now.since(at)).unwrap_or_default();
                 self.is_gone(leader, instance, lasted, report).then_some(0)
             }
+            Ok(_) => None,
             Err(error) => {
                 report.fail(format!("cannot terminate instance {id}: {error}"));
+                answer = error.to_string();
                 None
             }
         };
-        self.attempts.insert(
-            id.to_owned(),
-            TerminationAttempt { not_before: now + pause, missing_since, receipt },
-        );
         if let Some(ended_ms) = ended_ms {
             let record = RecordTermination { instance_id: id.to_owned(), ended_ms };
             let _ = leader.apply_steps([Kind::RecordTermination(record)], report).await;
+        } else if let Err(error) =
+            self.acts.record(leader, instance, progress(state, &answer)).await
+        {
+            // The log then still says that the request was sent, which is safe.
+            tracing::debug!(instance = id, error, "cannot record the answer to a termination");
         }
     }
 }
@@ -337,9 +295,8 @@ impl Controller for Terminator {
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
         let mut report = Report::default();
         let fleet = leader.view().fleet;
-        if self.started_at.is_none() {
-            self.inherited.extend(inherited::find(&fleet));
-        }
+        self.inherited.get_or_insert_with(|| inherited::find(&fleet));
+        self.acts.refresh(&fleet, leader.now_ms());
         let mut steps = terminate_failed(&fleet);
         steps.extend(self.take_overs(&fleet));
         steps.extend(self.withdrawals(&fleet, LogTime::from_ms(leader.now_ms())));
@@ -366,121 +323,10 @@ fn terminate_failed(fleet: &FleetState) -> Vec<Kind> {
     with_machine.map(terminate).collect()
 }
 
-/// Returns why a termination waits, apart from the objections of its operation.
-fn wait(
-    fleet: &FleetState,
-    schedulers: &Schedulers,
-    instance: &Instance,
-    is_inherited: bool,
-    now: LogTime,
-) -> Option<String> {
-    if is_inherited && let Some(why) = inherited::objection(fleet, schedulers, instance, now) {
-        return Some(why);
-    }
-    objections::without_operation(fleet, schedulers, instance, now)
-}
-
 fn pause_after(error: &ProviderError) -> Duration {
     match error.conclusion() {
         RetryAdvice::Wait(pause) => pause.max(POLL_INTERVAL),
         RetryAdvice::Final | RetryAdvice::Ambiguous => POLL_INTERVAL,
-    }
-}
-
-/// Requests termination of a machine and returns its status. If termination was requested before,
-/// the status is checked first.
-async fn terminate_and_check(
-    leader: LeaderSession,
-    schedulers: Schedulers,
-    provider: Result<Arc<RateLimitedProvider>, String>,
-    instance: Arc<Instance>,
-    receipt: Receipt,
-    is_inherited: bool,
-) -> Result<TerminationStatus, ProviderError> {
-    let provider = provider.map_err(ProviderError::Unreachable)?;
-    // Only a confirmed launch can be terminating, and a confirmed launch always has a provider
-    // reference.
-    let Some(provider_ref) = &instance.provider_ref else { return Ok(TerminationStatus::Gone(0)) };
-    let provider_ref = provider_ref.as_str();
-    let check = async || -> Result<TerminationStatus, ProviderError> {
-        let machine =
-            provider.record_retry_after(provider.acquire().await.get(provider_ref).await)?;
-        Ok(termination_status(&leader.view().fleet, &instance, machine))
-    };
-    let node = leader.view().fleet.node_of_instance(instance.id.as_str()).cloned();
-    if node.is_some_and(|node| node.delays_termination())
-        && schedulers.permit(&leader, &instance, Step::Terminate).is_err()
-    {
-        // The machine may also end in another way while its work is awaited.
-        return Ok(check().await?.without_request(receipt));
-    }
-    let before = if receipt == Receipt::Lacking { None } else { Some(check().await?) };
-    if let Some(status @ (TerminationStatus::Gone(_) | TerminationStatus::ShuttingDown)) = before {
-        return Ok(status);
-    }
-    let permitted = provider.acquire().await;
-    leader.check_lease().map_err(|error| ProviderError::Unreachable(error.to_string()))?;
-    let (fleet, now) = (leader.view().fleet, LogTime::from_ms(leader.now_ms()));
-    let objection = objections::of_operation(&fleet, &instance, now)
-        .or_else(|| wait(&fleet, &schedulers, &instance, is_inherited, now));
-    let unrequested = before.unwrap_or(TerminationStatus::Present).without_request(receipt);
-    let is_under_way = receipt == Receipt::Accepted || before == Some(TerminationStatus::Begun);
-    if objection.is_some() && !is_under_way {
-        return Ok(unrequested);
-    }
-    let permit = match schedulers.permit(&leader, &instance, Step::Terminate) {
-        Ok(permit) => permit,
-        Err(reason) => {
-            tracing::info!(instance = %instance.id, reason, "the termination was not requested");
-            return Ok(unrequested);
-        }
-    };
-    leader.crash_point("terminate", "before");
-    let answer = permitted.terminate(permit, provider_ref, leader.session()).await;
-    leader.crash_point("terminate", "after");
-    match provider.record_retry_after(answer)? {
-        // The provider may know the termination time, which is when billing stops.
-        Termination::Gone => match check().await {
-            Ok(gone @ TerminationStatus::Gone(_)) => Ok(gone),
-            _ => Ok(TerminationStatus::Gone(0)),
-        },
-        Termination::Accepted | Termination::NeverExisted => match before {
-            Some(termination_status) => Ok(termination_status),
-            // An error of the lookup must not look like a refusal of the termination.
-            None => Ok(check().await.unwrap_or(TerminationStatus::Present)),
-        },
-    }
-}
-
-/// Interprets the provider's response for an instance's machine. A provider may reuse a terminated
-/// machine's ID, and the new machine with that ID must not be terminated.
-fn termination_status(
-    fleet: &FleetState,
-    instance: &Instance,
-    machine: Option<Machine>,
-) -> TerminationStatus {
-    let Some(machine) = machine else { return TerminationStatus::Missing };
-    let is_another = machine.idempotency_key != instance.id.as_str();
-    let owner = fleet.instance(&machine.idempotency_key).filter(|_| is_another);
-    let wanted = |state| {
-        matches!(
-            state,
-            InstanceState::Provisioning
-                | InstanceState::PendingRegistration
-                | InstanceState::Running
-        )
-    };
-    let kind = fleet.provider_spec(instance.provider.as_str()).and_then(ProviderType::of);
-    match machine.state {
-        MachineState::Terminated => {
-            TerminationStatus::Gone(machine.terminated_at_ms.unwrap_or_default())
-        }
-        _ if owner.is_some_and(|owner| wanted(owner.state)) => TerminationStatus::Gone(0),
-        MachineState::Terminating if kind.is_some_and(ProviderType::is_cloud) => {
-            TerminationStatus::ShuttingDown
-        }
-        MachineState::Terminating => TerminationStatus::Begun,
-        MachineState::Provisioning | MachineState::Running => TerminationStatus::Present,
     }
 }
 

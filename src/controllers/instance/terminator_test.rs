@@ -1,7 +1,9 @@
 use navarch_cluster::ReplicaId;
 use navarch_proto::fleet::{FailInstance, FailureKind, PausePool};
 
-use super::*;
+use navarch_provider::{MachineState, Termination};
+
+use super::{super::termination_call::termination_status, *};
 use crate::testing::{Call, TestFleet, machine, pool};
 
 fn terminating() -> TestFleet {
@@ -150,7 +152,7 @@ async fn terminator_handles_new_terminations_before_retries() {
         let not_before = now - Duration::from_secs(before);
         terminator.attempts.insert(
             id.to_owned(),
-            TerminationAttempt { not_before, missing_since: None, receipt: Receipt::Accepted },
+            TerminationAttempt { not_before, missing_since: None, running_since: None },
         );
     }
     let due = terminator.due(&world.fleet(), now);
@@ -205,9 +207,62 @@ async fn refused_termination_of_a_machine_without_a_node_waits_for_the_end_of_a_
     assert_eq!(gone_after(&world, 12).await, None);
     pause(true);
     world.cloud().take_calls();
-    world.cloud().script_lookups(vec![Some(MachineState::Running); 13]);
+
     assert_eq!(gone_after(&world, 60).await, None);
     assert!(!world.cloud().take_calls().iter().any(|call| matches!(call, Call::Terminate(_))));
     pause(false);
     assert!(gone_after(&world, 60).await.is_some());
+}
+
+/// Returns a fleet whose provider has refused to terminate a surplus machine without a node.
+async fn refused_surplus() -> (TestFleet, Terminator) {
+    let world = TestFleet::new(vec![pool("a", 0, 5)]);
+    world.launched("i1", "a");
+    let terminate = TerminateInstance { instance_id: "i1".to_owned(), ..Default::default() };
+    let author = navarch_store::Author::controller("scale-down", world.session);
+    navarch_store::testing::propose(&world.store, Kind::TerminateInstance(terminate), &author)
+        .unwrap();
+    world
+        .cloud()
+        .script_terminations(vec![Err(ProviderError::Unauthorized("protected".to_owned())); 9]);
+    let mut terminator = Terminator::new(Arc::clone(&world.providers), world.schedulers());
+    world.reconcile(&mut terminator);
+    world.advance(5).await;
+    (world, terminator)
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn next_leader_takes_back_a_refused_termination_if_the_pool_needs_the_machine_again() {
+    let (mut world, _) = refused_surplus().await;
+    let shown = navarch_analysis::termination_wait(&world.fleet(), &world.instance("i1"));
+    assert!(shown.ends_with("its last answer was: refused: protected"), "{shown}");
+    world.new_session();
+    let scale =
+        navarch_proto::fleet::ScalePool { pool: "a".to_owned(), target: 1, ..Default::default() };
+    world.accept(Kind::ScalePool(scale));
+    assert!(!crate::instance::launch::shortage::is_any(&world.fleet()), "no launch in its place");
+    let mut terminator = Terminator::new(Arc::clone(&world.providers), world.schedulers());
+    world.cloud().take_calls();
+    for _ in 0..2 {
+        world.reconcile(&mut terminator);
+    }
+    assert_eq!((&*state(&world), world.cloud().take_calls()), ("pending_registration", vec![]));
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn termination_without_a_clear_answer_cannot_be_taken_back() {
+    let (world, mut terminator) = refused_surplus().await;
+    world.cloud().script_lookups([Some(MachineState::Running)]);
+    let sent = navarch_proto::fleet::RecordAct {
+        instance_id: "i1".to_owned(),
+        ..progress(State::Sent, "")
+    };
+    world.accept(Kind::RecordAct(sent));
+    world.reconcile(&mut terminator);
+    assert_eq!(world.instance("i1").act().state(), State::Sent, "a later refusal proves nothing");
+    let withdraw = WithdrawTermination { instance_id: "i1".to_owned(), ..Default::default() };
+    assert_eq!(
+        world.reject(Kind::WithdrawTermination(withdraw)),
+        navarch_proto::fleet::RejectionCode::Stale
+    );
 }

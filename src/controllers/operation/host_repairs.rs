@@ -2,10 +2,12 @@ use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use navarch_agent_protocol::driver_report::DRIVER_GRACE;
-use navarch_fleet::{CommandState, EventKind, FleetState, Node, NodeCommand, Step};
+use navarch_fleet::{
+    CommandState, Condition, EventKind, FleetState, Node, NodeCommand, Presence, Step,
+};
 use navarch_proto::{
     api::{CommandResult, HealthEventType},
-    fleet::{MarkDelivered, proposal::Kind},
+    fleet::{MarkDelivered, RecordAct, act::State, proposal::Kind},
 };
 use navarch_provider::{HostFault, Restart, timestamp::millis};
 use navarch_store::leader::{Controller, LeaderSession, Report};
@@ -62,6 +64,14 @@ impl HostRepairs {
         Some(provider_steps::record(&leader.view().fleet, command, setback))
     }
 
+    /// Returns whether the machine is down, or its cloud is about to reboot it.
+    fn may_boot_anyway(&self, fleet: &FleetState, node: &Node, now_ms: u64) -> bool {
+        let is_near = |one: &Condition| one.near_at().is_some_and(|at| at.as_ms() <= now_ms);
+        let is_late = self.schedulers.liveness.of(node.number).is_late(now_ms)
+            || fleet.has_missed_heartbeat(node);
+        fleet.presence(node, is_late) != Presence::Up || node.conditions().iter().any(is_near)
+    }
+
     async fn call_provider(
         &self,
         leader: &LeaderSession,
@@ -79,12 +89,22 @@ impl HostRepairs {
         if owner(&leader.view().fleet, command).is_none() {
             return Err(Setback::Refused(format!("node {} is not drained", node.id)));
         }
-        let permit = self
-            .schedulers
-            .permit(leader, instance, Step::RepairHost)
-            .map_err(Setback::withheld)?;
+        let permit = || {
+            self.schedulers.permit(leader, instance, Step::RepairHost).map_err(Setback::withheld)
+        };
+        if fleet.records_machines() {
+            permit()?;
+            let sent = RecordAct {
+                command_id: command.id.to_string(),
+                state: State::Sent.into(),
+                may_boot_anyway: self.may_boot_anyway(&leader.view().fleet, node, leader.now_ms()),
+                ..RecordAct::default()
+            };
+            leader.propose(Kind::RecordAct(sent)).await.map_err(Setback::withheld)?;
+        }
+        let (permit, fault) = (permit()?, fault(&fleet, node, command));
         leader.check_lease().map_err(Setback::withheld)?;
-        let fault = fault(&fleet, node, command);
+
         leader.crash_point("repair-host", "before");
         let answer =
             permitted.repair_host(permit, provider_ref.as_str(), &fault, leader.session()).await;
@@ -103,6 +123,18 @@ fn fault(fleet: &FleetState, node: &Node, command: &NodeCommand) -> HostFault {
     // retry creates a command with a new ID.
     fault.id = operation
         .map_or(command.id.to_string(), |one| format!("{}-{}", one.id, one.created_at.as_ms()));
+    // A report that ended without evidence of a repair is not repeated, but made anew.
+    let is_earlier = |one: &&Arc<NodeCommand>| {
+        let act = one.act();
+        one.id != command.id
+            && act.may_boot_anyway
+            && act.state() == State::Accepted
+            && operation.is_some_and(|operation| operation.created_at <= one.issued_at)
+    };
+    let earlier = fleet.commands_of(node.id.as_str()).iter().filter(is_earlier).count();
+    if earlier > 0 {
+        fault.id += &format!("-{earlier}");
+    }
     fault.description = match fleet.unrepaired_gpu(node) {
         Some(gpu) => {
             format!("the same GPU {gpu} failed again after this host was repaired: {reason}")
@@ -116,7 +148,7 @@ fn fault(fleet: &FleetState, node: &Node, command: &NodeCommand) -> HostFault {
 }
 
 /// Returns the proposal that completes a host repair, once the machine has rebooted.
-fn after_boot(node: &Node, command: &NodeCommand, now_ms: u64) -> Option<Kind> {
+fn after_boot(fleet: &FleetState, node: &Node, command: &NodeCommand, now_ms: u64) -> Option<Kind> {
     if node.is_lost() || command.parameters.get("boot_id") == Some(&node.boot_id()) {
         return None;
     }
@@ -132,8 +164,18 @@ fn after_boot(node: &Node, command: &NodeCommand, now_ms: u64) -> Option<Kind> {
             CommandResult::Failed,
             format!("after the host repair, the node has only {now} of its {before} GPUs"),
         ),
+        _ if command.act().may_boot_anyway && node.faults().any(|one| has_part(node, one)) => {
+            let why = "the machine was down or due to reboot anyway, so its boot shows no repair";
+            provider_steps::record(fleet, command, Setback::CouldNotRun(why.to_owned()))
+        }
         _ => finish(command, CommandResult::Succeeded, String::new()),
     })
+}
+
+/// Returns whether the machine may still have the part that a fault concerns.
+fn has_part(node: &Node, fault: &Condition) -> bool {
+    let uuid = fault.event.as_ref().map_or("", |event| &event.gpu_uuid);
+    uuid.is_empty() || node.inventory().gpus.iter().any(|gpu| gpu.uuid == uuid)
 }
 
 fn finish(command: &NodeCommand, result: CommandResult, error: String) -> Kind {
@@ -157,14 +199,13 @@ impl Controller for HostRepairs {
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
         let mut report = Report::default();
         let fleet = leader.view().fleet;
-        let repairs = fleet.inactive_nodes().filter_map(|node| {
-            Some((node, fleet.open_commands_of(node.id.as_str()).find(|one| one.is_host_repair())?))
-        });
+        let repairs = fleet.open_commands().filter(|one| one.is_host_repair());
+        let repairs = repairs.filter_map(|one| Some((fleet.node(one.node_id.as_str())?, one)));
         let repairs: Vec<_> = repairs.collect();
         for (node, command) in repairs {
             let step = match command.state {
                 CommandState::Queued => self.report(leader, node, command, &mut report).await,
-                _ => after_boot(node, command, leader.now_ms()),
+                _ => after_boot(&fleet, node, command, leader.now_ms()),
             };
             if leader.apply_steps(step, &mut report).await.is_break() {
                 break;

@@ -27,6 +27,8 @@ pub(crate) mod restarter;
 pub(crate) mod waits;
 
 #[cfg(test)]
+mod acts_test;
+#[cfg(test)]
 mod budgets_test;
 #[cfg(test)]
 mod deadlines_test;
@@ -64,6 +66,8 @@ mod permits_test;
 mod preflight_test;
 #[cfg(test)]
 mod replacements_test;
+#[cfg(test)]
+mod restores_test;
 #[cfg(test)]
 mod return_to_service_test;
 #[cfg(test)]

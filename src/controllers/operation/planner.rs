@@ -1,13 +1,12 @@
 use std::collections::BTreeMap;
 
-use navarch_agent_protocol::command_failure::is_gpu_in_use;
 use navarch_analysis::{
-    Clearance, Decision, Obstacle, Wait, clear_step, decide, due_changes, may_replace_reset,
-    needs_refresh,
+    Clearance, Decision, Obstacle, Wait, clear_step, decide, due_changes, is_reset_refused,
+    may_replace_reset, needs_refresh,
 };
 use navarch_fleet::{
-    Cause, Denial, FleetState, GPU_PARAMETER, Gate, GateRule, Instance, LogTime, Node, Observed,
-    Occupancy, Operation, RepairScope, Step, limits::MAX_REFRESHED, process_jobs,
+    Cause, FleetState, Gate, Instance, LogTime, Node, Observed, Occupancy, Operation, RepairScope,
+    Step, limits::MAX_REFRESHED, process_jobs,
 };
 use navarch_proto::api::JobRecord;
 use navarch_proto::fleet::{
@@ -45,34 +44,6 @@ pub(super) struct Planner<'a, N> {
     /// `max_nodes`.
     placements: BTreeMap<&'a str, (PlacementState, u32)>,
     steps: Vec<Kind>,
-}
-
-/// Why the next step of a node operation cannot start yet.
-enum Delay {
-    /// A safety check denied the step. Every replica can derive this reason from the fleet state.
-    Denied(Denial),
-    /// A reason for waiting that only the leader knows, and therefore records in the operation.
-    Held(String),
-    /// A routine wait, which is recorded in the operation but not in the pool's status.
-    Brief(String),
-}
-
-impl Delay {
-    /// Returns the reason why a pool's repairs and replacements are on hold, or `None` for a
-    /// routine wait.
-    fn pool_hold(&self, fleet: &FleetState, node: &Node) -> Option<String> {
-        match self {
-            Self::Denied(denial) => match denial.rule {
-                GateRule::Pause => Some(fleet.pause_of_node(node)?.cause().to_owned()),
-                GateRule::Observe | GateRule::Breaker | GateRule::Budget => {
-                    Some(denial.reason.clone())
-                }
-                _ => None,
-            },
-            Self::Held(reason) => Some(reason.clone()),
-            Self::Brief(_) => None,
-        }
-    }
 }
 
 /// Builds the proposal that changes an operation's current step.
@@ -147,10 +118,8 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
             {
                 holds.entry(pool.as_str()).or_insert(hold);
             }
-            let waits_for = match wait {
-                Some(Delay::Held(reason) | Delay::Brief(reason)) => truncate_reason(reason),
-                Some(Delay::Denied(_)) | None => String::new(),
-            };
+            let waits_for =
+                truncate_reason(wait.as_ref().map_or("", Obstacle::logged_text).to_owned());
             if waits_for != *operation.waits_for {
                 refreshed.push(entry(node, waits_for));
             }
@@ -171,25 +140,20 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
     }
 
     /// Plans the operation's next step, or returns why the step must wait.
-    fn advance(&mut self, node: &'a Node, operation: &Operation) -> Result<(), Delay> {
+    fn advance(&mut self, node: &'a Node, operation: &Operation) -> Result<(), Obstacle> {
         // `Step::Check` is started by the active checks controller, on all nodes of a check run
         // together.
         let Some(step) = operation.step().filter(|step| *step != Step::Check) else {
             return Ok(());
         };
         if self.is_being_exchanged(node, operation) {
-            return Err(Delay::Brief(
-                "the machine is being exchanged for a spare machine from another pool".to_owned(),
-            ));
+            return Err(Obstacle::Exchange);
         }
         if operation.cause == Cause::Unreachable
             && operation.started_at.is_none()
             && self.liveness.refused_agents().is_expected(node.id.as_str(), self.now.as_ms())
         {
-            return Err(Delay::Brief(
-                "the node's agent has lost its secret, and is expected to register again"
-                    .to_owned(),
-            ));
+            return Err(Obstacle::Registration);
         }
         let launch =
             if self.fleet.wants_replacement(node) { self.launch(node, operation) } else { Ok(()) };
@@ -202,9 +166,7 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
             _ if operation.started_at.is_some() => return Ok(()),
             // The orphans controller terminates the machine after the provider lists it again.
             Step::Terminate if operation.cause == Cause::Orphan => {
-                return Err(Delay::Brief(
-                    "waiting for the provider to list the orphaned machine again".to_owned(),
-                ));
+                return Err(Obstacle::Listing);
             }
             _ => {}
         }
@@ -216,7 +178,7 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         if (operation.cause, step) == (Cause::ScaleDown, Step::Terminate) && start.jobs.is_empty() {
             start.jobs = self.idle_processes(node);
         }
-        self.await_readiness(node, operation).map_err(Delay::Brief)?;
+        self.await_readiness(node, operation).map_err(Obstacle::Witness)?;
         if let Some(reason) = self.skip_reason(node, step, start.witness()) {
             self.steps.push(Kind::AdvanceOperation(advance(operation, Change::Skip, reason)));
             return Ok(());
@@ -245,13 +207,7 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         if step == Step::Restart && !self.launches.restarts_machines(provider) {
             return Some("the node's provider does not support restarts");
         }
-        let was_refused = || {
-            let commands = fleet.commands_of(node.id.as_str());
-            let last = commands.iter().rfind(|one| one.repair().is_some());
-            // The reset of all GPUs follows that of one.
-            let last = last.filter(|one| !one.parameters.contains_key(GPU_PARAMETER));
-            last.is_some_and(|one| is_gpu_in_use(&one.error, &one.output))
-        };
+        let was_refused = || is_reset_refused(fleet, node);
         // Without a witness, the process that has the GPU open may be a job.
         let is_free = witness == Witness::Idle
             && (fleet.has_system_witness(node) || fleet.has_agent_witness(node));
@@ -286,13 +242,13 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
     }
 
     /// Delays a GPU reset until the scheduler's daemons have closed the GPUs.
-    fn await_gpu_clients(&self, node: &Node, step: Step) -> Result<(), Delay> {
+    fn await_gpu_clients(&self, node: &Node, step: Step) -> Result<(), Obstacle> {
         if step == Step::ResetGpu
             && let SchedulerAnswer::Fresh(view) =
                 self.schedulers.of_any(self.fleet, node.pool.as_ref(), self.now.as_ms())
             && let Some(wait) = view.reset_wait(node)
         {
-            return Err(Delay::Brief(wait));
+            return Err(Obstacle::GpuClients(wait));
         }
         Ok(())
     }
@@ -336,19 +292,17 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         node: &Node,
         operation: &Operation,
         step: Step,
-    ) -> Result<AdvanceOperation, Delay> {
+    ) -> Result<AdvanceOperation, Obstacle> {
         let seen = self.observe(node, step);
         let clearance = match decide(&mut self.gate, node, Some(&seen)) {
-            Decision::Wait(Wait { on: Obstacle::Gate(denial), .. }) => {
-                return Err(Delay::Denied(denial));
-            }
             Decision::Wait(Wait { on: Obstacle::Work(why), .. }) => {
                 self.await_scheduler(node, operation)?;
                 let is_busy = matches!(seen.occupancy, Occupancy::Busy(_));
-                return Err(if is_busy { Delay::Held(why) } else { Delay::Brief(why) });
+                return Err(if is_busy { Obstacle::Work(why) } else { Obstacle::Witness(why) });
             }
             Decision::Act { clearance, .. } => clearance,
-            Decision::Nothing | Decision::Wait(_) => return Err(Delay::Brief(String::new())),
+            Decision::Wait(wait) => return Err(wait.on),
+            Decision::Nothing => return Err(Obstacle::Result),
         };
         let start = self.start(node, operation, step, &seen)?;
         let start = match clearance {
@@ -359,17 +313,17 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
     }
 
     /// Delays a step outside its maintenance window, or while a breaker is about to open.
-    fn await_safeguards(&self, node: &Node, operation: &Operation) -> Result<(), Delay> {
+    fn await_safeguards(&self, node: &Node, operation: &Operation) -> Result<(), Obstacle> {
         let may_be_outage = matches!(operation.cause, Cause::Fault | Cause::Unreachable);
         // A rollout that has already modified a machine finishes that machine even if the
         // maintenance window has closed.
         let rollout = self.fleet.rollout_of(operation).filter(|_| !operation.has_acted());
         let (fleet, pool) = (self.fleet, node.pool.as_ref());
         if let Some(wait) = rollout.and_then(|one| window_wait(fleet, one, pool, self.calendar)) {
-            return Err(Delay::Brief(wait));
+            return Err(Obstacle::Window(wait));
         }
         let about_to_open = may_be_outage.then(|| self.breakers.imminent(node)).flatten();
-        about_to_open.map_or(Ok(()), |reason| Err(Delay::Held(reason)))
+        about_to_open.map_or(Ok(()), |reason| Err(Obstacle::Outage(reason)))
     }
 
     /// Observes the node's work. A drain has not asked the witnesses before it starts, so for a step
@@ -390,11 +344,11 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
     }
 
     /// Delays every step for a lost node whose scheduler may still run jobs on it.
-    fn await_scheduler(&self, node: &Node, operation: &Operation) -> Result<(), Delay> {
+    fn await_scheduler(&self, node: &Node, operation: &Operation) -> Result<(), Obstacle> {
         let protection = self.schedulers.protection(self.fleet, node, self.now.as_ms());
         match protection.filter(|_| operation.cause == Cause::Unreachable) {
-            Some(one) if one.is_brief() => Err(Delay::Brief(one.describe(node))),
-            Some(one) => Err(Delay::Held(one.describe(node))),
+            Some(one) if one.is_brief() => Err(Obstacle::Witness(one.describe(node))),
+            Some(one) => Err(Obstacle::Work(one.describe(node))),
             None => Ok(()),
         }
     }
@@ -406,20 +360,20 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         operation: &Operation,
         step: Step,
         seen: &Observed,
-    ) -> Result<AdvanceOperation, Delay> {
+    ) -> Result<AdvanceOperation, Obstacle> {
         let (fleet, now_ms) = (self.fleet, self.now.as_ms());
         self.await_scheduler(node, operation)?;
         let mut start = advance(operation, Change::Start, "");
         if step == Step::HandOver {
             let machine = hand_overs::identify(fleet, self.schedulers, node, now_ms);
-            start.hand_over = Some(machine.map_err(Delay::Brief)?);
+            start.hand_over = Some(machine.map_err(Obstacle::Witness)?);
         }
         if step == Step::Preflight && fleet.external_pool_of(node).is_some() {
             return self.start_preflight(node, operation);
         }
         // A job would make the check fail, which condemns the machine.
         if step == Step::Preflight && self.schedulers.is_busy(fleet, node, now_ms) == Some(true) {
-            return Err(Delay::Held(
+            return Err(Obstacle::Work(
                 "the preflight check waits for the node's jobs to end".to_owned(),
             ));
         }
@@ -433,9 +387,10 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         &self,
         node: &Node,
         operation: &Operation,
-    ) -> Result<AdvanceOperation, Delay> {
+    ) -> Result<AdvanceOperation, Obstacle> {
         let Self { fleet, schedulers, now, .. } = *self;
-        let uncordoned = || Delay::Brief("waiting for the scheduler to cordon the node".to_owned());
+        let uncordoned =
+            || Obstacle::Witness("waiting for the scheduler to cordon the node".to_owned());
         // An earlier poll may not know the node, and would attribute another node's jobs to it.
         let poll = schedulers.of_any(fleet, node.pool.as_ref(), now.as_ms());
         if matches!(poll, SchedulerAnswer::Fresh(view) if view.at_ms <= operation.created_at.as_ms())
@@ -445,7 +400,7 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         let in_use = "the preflight check was skipped, because the node already runs jobs";
         match schedulers.observe(fleet, node, now).occupancy {
             Occupancy::Busy(_) => Ok(advance(operation, Change::Skip, in_use)),
-            Occupancy::Unknown(why) => Err(Delay::Brief(why)),
+            Occupancy::Unknown(why) => Err(Obstacle::Witness(why)),
             Occupancy::Free if schedulers.stays_idle(fleet, node, now) == Some(true) => {
                 Ok(advance(operation, Change::Start, ""))
             }
@@ -455,9 +410,9 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
 
     /// Launches a node's replacement. If none is needed or possible, a machine that is broken or
     /// that an operator wants replaced is removed without waiting for one.
-    fn launch(&mut self, node: &'a Node, operation: &Operation) -> Result<(), Delay> {
+    fn launch(&mut self, node: &'a Node, operation: &Operation) -> Result<(), Obstacle> {
         let permit = self.gate.check(node, Step::LaunchReplacement, Witness::Idle);
-        permit.map_err(Delay::Denied)?;
+        permit.map_err(Obstacle::Gate)?;
         self.await_scheduler(node, operation)?;
         self.await_safeguards(node, operation)?;
         let fleet = self.fleet;
@@ -471,7 +426,7 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
         let outcome = match is_needed {
             true => self
                 .request(spec, instance, operation)
-                .map_err(|hold| Delay::Held(hold.to_string()))?,
+                .map_err(|hold| Obstacle::Launch(hold.to_string()))?,
             false => Err("the pool is above its target, and needs no replacement"),
         };
         let surges = fleet.rollout_of(operation).is_some_and(|one| one.spec.max_surge.is_some());
@@ -491,7 +446,7 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
                 self.gate.add_surplus(node, -1);
                 self.steps.push(Kind::AdvanceOperation(advance(operation, Change::Skip, reason)));
             }
-            Err(reason) => return Err(Delay::Held(reason.to_owned())),
+            Err(reason) => return Err(Obstacle::Launch(reason.to_owned())),
         }
         self.gate.charge(node);
         Ok(())

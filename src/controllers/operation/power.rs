@@ -26,13 +26,13 @@ fn depends_on_work(gate: &mut Gate<'_>, node: &Node) -> bool {
         Decision::Nothing => false,
         Decision::Act { .. } => true,
         Decision::Wait(wait) => match wait.on {
-            Obstacle::Work(_) | Obstacle::Leader(_) => true,
             // The provider has yet to be called.
             Obstacle::Result => {
                 matches!(operation.step(), Some(Step::Restart | Step::RepairHost))
                     && !operation.is_confirmed
             }
             Obstacle::Gate(_) => false,
+            _ => true,
         },
     }
 }

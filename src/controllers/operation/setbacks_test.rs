@@ -181,7 +181,7 @@ async fn lost_machines_restart_is_delayed_if_its_agent_just_tried_to_register_wi
 
 #[tokio::test(flavor = "current_thread")]
 async fn repair_in_progress_drains_its_node_again_after_a_snapshot_restore() {
-    use navarch_proto::fleet::{BeginAdoption, EndAdoption};
+    use navarch_proto::fleet::{BeginAdoption, ConfirmNode, EndAdoption};
 
     let mut fleet = Fixture::new().await;
     fleet.event(NODE, xid(119, "reset-gpu", "m-i1-gpu0")).await;
@@ -190,6 +190,7 @@ async fn repair_in_progress_drains_its_node_again_after_a_snapshot_restore() {
     let restore = BeginAdoption { machine_tag, snapshot_index: 1, restored_ms };
     fleet.world.accept(Kind::BeginAdoption(restore));
     fleet.world.accept(Kind::EndAdoption(EndAdoption {}));
+    fleet.world.accept(Kind::ConfirmNode(ConfirmNode { node_id: NODE.to_owned(), memo: None }));
     fleet.run(1).await;
     assert_eq!((fleet.progress(NODE), fleet.command(NODE)), ("fault drain running".into(), None));
 }

@@ -4,8 +4,8 @@ use async_trait::async_trait;
 use futures::future::join_all;
 use navarch_analysis::awaits_plan;
 use navarch_fleet::{
-    EventKind, FleetState, InstanceState, LogTime, Node, Now, Pool, Step, limits::MAX_REASON_BYTES,
-    needs_demand,
+    EventKind, FleetState, InstanceState, LogTime, Node, NodeNumber, Now, Pool, Step,
+    limits::MAX_REASON_BYTES, needs_demand,
 };
 use navarch_proto::fleet::{DecisionInputs, Demand, PoolSpec, SetPoolTarget, proposal::Kind};
 use navarch_scaling::{
@@ -16,6 +16,7 @@ use navarch_scaling::{
     },
     to_inputs, with_demand,
 };
+use navarch_store::liveness::Liveness;
 use navarch_store::{
     leader::{Controller, LeaderSession, Report},
     liveness::interval_hint_ms,
@@ -97,7 +98,7 @@ fn plan(
     now: Now,
 ) -> Vec<Kind> {
     let now_ms = now.fleet.as_ms();
-    let unavailable = unavailable(fleet, now_ms);
+    let unavailable = unavailable(fleet, &schedulers.liveness, now_ms);
     serving.retain(|name, _| gathered.contains_key(name.as_str()));
     let decide = |spec: &PoolSpec| {
         let name = spec.name.as_str();
@@ -187,9 +188,12 @@ fn is_steady(spec: &PoolSpec, pool: &Pool, autoscalers: &Autoscalers, now_ms: u6
     autoscalers.has_only_limits(spec) && holds && !held && last == Some(Cause::Steady.as_str())
 }
 
-/// Counts each pool's unavailable instances. Only inactive nodes are scanned, so a healthy fleet
-/// costs nothing.
-fn unavailable(fleet: &FleetState, now_ms: u64) -> BTreeMap<&str, UnavailableCounts> {
+/// Counts each pool's unavailable instances: the inactive nodes, and those whose heartbeat is late.
+fn unavailable<'a>(
+    fleet: &'a FleetState,
+    liveness: &Liveness,
+    now_ms: u64,
+) -> BTreeMap<&'a str, UnavailableCounts> {
     let mut pools: BTreeMap<&str, UnavailableCounts> = BTreeMap::new();
     for node in fleet.inactive_nodes() {
         let instance = fleet.instance_of(node);
@@ -207,6 +211,19 @@ fn unavailable(fleet: &FleetState, now_ms: u64) -> BTreeMap<&str, UnavailableCou
         let may_be_repaired =
             is_in_repair(fleet, node) || awaits_plan(fleet, node, LogTime::from_ms(now_ms));
         unavailable.to_be_replaced += u32::from(may_be_repaired);
+    }
+    let heartbeats = liveness.by_number();
+    let late = heartbeats.iter().filter(|(_, one)| one.is_late(now_ms));
+    let late = late
+        .filter_map(|(number, _)| fleet.node(fleet.node_by_number(NodeNumber(*number))?.as_str()));
+    for instance in late.filter(|node| in_service(node)).filter_map(|node| fleet.instance_of(node))
+    {
+        // The machine either returns or is declared lost, so the pool need not grow in its place.
+        if instance.state == InstanceState::Running {
+            let unavailable = pools.entry(instance.pool.as_str()).or_default();
+            unavailable.out_of_service += 1;
+            unavailable.to_be_replaced += 1;
+        }
     }
     pools
 }

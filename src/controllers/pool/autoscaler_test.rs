@@ -50,7 +50,7 @@ fn steps(world: &TestFleet) -> Vec<Kind> {
         &fleet,
         &gathered,
         &Autoscalers::default(),
-        &Schedulers::default(),
+        &world.schedulers(),
         &mut Serving::new(),
         LogTime::from_ms(now_ms).into(),
     )
@@ -222,6 +222,20 @@ async fn pool_target_size_changes_only_when_utilization_is_outside_the_threshold
 }
 
 #[tokio::test(flavor = "current_thread")]
+async fn last_utilization_of_a_vanished_machine_is_no_load() {
+    let world = running(scaled(1, 6), 3, 50.0);
+    world.heartbeat("m-i2", 100.0);
+    world.heartbeat("m-i3", 100.0);
+    world.advance(20).await;
+    // The work of the third machine has moved to the first.
+    world.heartbeat("m-i1", 60.0);
+    world.heartbeat("m-i2", 95.0);
+    assert_eq!(planned(&world), [""; 0]);
+    world.heartbeat("m-i3", 100.0);
+    assert_eq!(planned(&world), ["target a 4"]);
+}
+
+#[tokio::test(flavor = "current_thread")]
 async fn autoscaler_does_not_scale_again_until_the_cooldown_ends() {
     let world = running(scaled(1, 6), 3, 90.0);
     assert_eq!(pass(&world), 1);
@@ -282,8 +296,8 @@ async fn scaling_cooldown_and_operator_suspension_of_autoscaling_survive_leader_
 #[tokio::test(flavor = "current_thread")]
 async fn autoscaler_keeps_target_size_when_utilization_data_is_missing() {
     let world = running(scaled(1, 6), 3, 10.0);
-    world.advance(30).await;
-    assert_eq!(planned(&world), ["target a 2"], "utilization is fresh until the heartbeat timeout");
+    world.advance(15).await;
+    assert_eq!(planned(&world), ["target a 2"], "utilization is fresh until a heartbeat is late");
     world.advance(1).await;
     assert_eq!(planned(&world), [""; 0], "the target must not change");
     assert_eq!(pass(&world), 1, "the missing data must be recorded");
@@ -325,7 +339,8 @@ async fn terminated_instances_do_not_count_as_capacity() {
     world.accept(Kind::RecordTermination(RecordTermination { instance_id, ended_ms: 0 }));
     let fleet = world.fleet();
     let (spec, pool) = (fleet.pool_spec("a").unwrap(), fleet.pool("a").unwrap());
-    let unavailable = unavailable(&fleet, world.now_ms()).get("a").copied().unwrap_or_default();
+    let unavailable =
+        unavailable(&fleet, &world.liveness, world.now_ms()).get("a").copied().unwrap_or_default();
     let view = view(&fleet, spec, pool, ResolvedMetrics::default(), unavailable);
     assert_eq!((view.healthy, view.size, view.booting), (2, 2, 0));
 }
@@ -344,7 +359,7 @@ async fn autoscaler_does_not_compensate_for_a_lost_node_whose_operation_is_not_p
     let mut fleet = FleetState::clone(&world.fleet());
     fleet.apply(1_000, &envelope.encode_to_vec()).unwrap();
     assert!(fleet.node("m-i1").is_some_and(|node| node.is_lost() && node.operation().is_none()));
-    assert_eq!(unavailable(&fleet, world.now_ms())["a"].to_be_replaced, 1);
+    assert_eq!(unavailable(&fleet, &world.liveness, world.now_ms())["a"].to_be_replaced, 1);
 }
 
 #[tokio::test(flavor = "current_thread")]

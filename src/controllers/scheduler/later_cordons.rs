@@ -55,9 +55,8 @@ async fn objections_in(
     let resumed: Vec<_> = fleet
         .nodes()
         .filter(|node| {
-            view.node(node.id.as_str()).is_some_and(|seen| {
-                is_in_service(seen) && keeps_restored_fault(fleet, node, seen.was_never_cordoned)
-            })
+            view.node(node.id.as_str())
+                .is_some_and(|seen| is_in_service(seen) && keeps_restored_fault(fleet, node))
         })
         .map(|node| &node.id)
         .collect();
@@ -76,15 +75,10 @@ fn is_in_service(seen: &SchedulerNode) -> bool {
     seen.cordoned_by_us.is_none() && seen.cordoned_by_others.is_none()
 }
 
-/// Returns whether the node has a fault from an event that only the snapshot shows, and keeps it
-/// although the scheduler has the node in service. The end of Navarch's own cordon clears the
-/// fault, unless the node has reported a condition since the restore, or the cordon counts as lost.
-fn keeps_restored_fault(fleet: &FleetState, node: &Node, is_cordon_lost: bool) -> bool {
+/// Returns whether the node has a fault from an event that only the snapshot shows.
+fn keeps_restored_fault(fleet: &FleetState, node: &Node) -> bool {
     let is_old = |time: LogTime| time.as_ms() < fleet.restored_ms();
-    let is_cleared = node.scheduler.as_ref().is_some_and(|record| record.cordoned_by_us)
-        && !is_cordon_lost
-        && node.conditions().iter().all(|one| is_old(one.last_seen));
-    !is_cleared
+    (node.is_unconfirmed() || !fleet.records_machines())
         && fleet.mode_of(node) == Mode::Repair
         && node.faults().any(|fault| fault.event.is_some())
         && node.faults().all(|fault| is_old(fault.last_seen))
@@ -115,14 +109,18 @@ mod tests {
         assert_eq!(world.slurm.take_calls(), [""; 0]);
     }
 
+    #[rstest::rstest]
     #[tokio::test(flavor = "current_thread")]
-    async fn restored_fault_of_a_node_in_service_is_an_objection_until_it_is_cleared() {
+    async fn restored_fault_of_a_node_in_service_is_an_objection_until_it_is_cleared(
+        #[values(false, true)] is_ours: bool,
+    ) {
         let mut world = world(4, 0);
         world.slurm.change("n1", |node| {
-            node.cordoned_by_others = Some("NHC: gpu".to_owned());
-            node.is_cordoned_automatically = true;
+            node.cordoned_by_others = (!is_ours).then(|| "NHC: gpu".to_owned());
+            node.is_cordoned_automatically = !is_ours;
         });
         world.report_xid(95);
+        world.poll().await;
         world.poll().await;
         world.fleet.advance(5).await;
         world.fleet.accept(Kind::BeginAdoption(BeginAdoption {
@@ -135,7 +133,9 @@ mod tests {
         let mut objects =
             || world.fleet.reconcile(&mut adopter).last_error.contains("repaired: m-i1;");
         assert!(!objects(), "the node is still drained");
-        world.slurm.change("n1", |node| node.cordoned_by_others = None);
+        world
+            .slurm
+            .change("n1", |node| (node.cordoned_by_others, node.cordoned_by_us) = (None, None));
         assert!(objects());
         let node_id = "m-i1".to_owned();
         world.fleet.accept(Kind::UncordonNode(UncordonNode { node_id, ..UncordonNode::default() }));

@@ -70,8 +70,10 @@ pub(super) fn view(
     for (index, seen) in nodes.filter(|(_, seen)| seen.is_there && !seen.work.is_empty()) {
         // If a new machine has reused this scheduler node's address, the jobs may be on either
         // machine until the old one is known to be gone.
-        let is_contested =
-            seen.is_responding && by_host(seen).is_some_and(|id| !view.indexes.contains_key(id));
+        let rival =
+            by_host(seen).filter(|id| seen.is_responding && !view.indexes.contains_key(*id));
+        view.contested.extend(rival.map(|id| (id.to_owned(), index)));
+        let is_contested = rival.is_some();
         if is_contested || !known.contains(&index) {
             seen.joined_ms.take_if(|_| is_contested);
             view.unmatched_busy.push(index);

@@ -66,7 +66,7 @@ pub(super) fn plan(
         _ => String::new(),
     };
     let manual = others.filter(|_| !seen.is_cordoned_automatically).or(seen.maintenance.as_deref());
-    let record = SchedulerNodeRecord {
+    let mut record = SchedulerNodeRecord {
         node_id: node.id.as_str().to_owned(),
         cordoned_by_us: ours && is_out,
         cordoned_by_others: manual.or(others).unwrap_or_default().to_owned(),
@@ -87,6 +87,12 @@ pub(super) fn plan(
         (true, true) if seen.ownership.driver_upgrade.is_some() && !ours => {
             (Some(Call::Hold(node.reason().to_owned())), None)
         }
+        // The scheduler may be more up to date than a restored record.
+        (true, false) if was_cordoned && node.is_unconfirmed() && !is_acted_on(fleet, node) => {
+            record.cordoned_by_us = true;
+            (None, None)
+        }
+        (false, _) if node.is_unconfirmed() && !is_acted_on(fleet, node) => (None, None),
         (true, false) if was_cordoned && node.spare_since.is_none() => {
             (None, Some(resumed(fleet, node, view.name)))
         }

@@ -85,6 +85,9 @@ impl SchedulerView {
             }
             Some(seen) if !seen.used_by_services.is_empty() => Occupation::Serving,
             Some(_) => Occupation::Idle,
+            None if node.is_some_and(|node| self.contested.contains_key(node.id.as_str())) => {
+                Occupation::Busy
+            }
             None if self.busy_since(fleet, Some(instance)).any(is_alias) => Occupation::Busy,
             None if is_not_ready => Occupation::NotReady,
             None => Occupation::Idle,
@@ -188,6 +191,9 @@ impl SchedulerView {
         fleet: &FleetState,
         node: &Node,
     ) -> Option<&SchedulerNode> {
+        if let Some(index) = self.contested.get(node.id.as_str()) {
+            return self.snapshot.nodes.get(*index);
+        }
         let pool = node.pool.as_ref().map(PoolName::as_str);
         let of_pool = self
             .possible_aliases(fleet, node)

@@ -109,6 +109,12 @@ impl Pass {
             self.memory.not_ready.clear();
             self.memory.pools.interrupt();
         }
+        if fleet.adoption().is_some() {
+            let steps = view.map_or_default(|view| observations(&fleet, &view));
+            let _ = self.leader.apply_steps(steps, &mut report).await;
+            let Memory { event_index, poll_interval, .. } = self.memory;
+            return (report, Memory { event_index, poll_interval, ..Memory::default() });
+        }
         self.schedulers.record_poll(
             &self.spec,
             &schedulers(&fleet),
@@ -477,6 +483,21 @@ async fn call_scheduler(
         Call::Evict(None) => scheduler.evict(node, Eviction::Graceful, spared).await,
         Call::Evict(Some(_)) => scheduler.evict(node, Eviction::Everything, spared).await,
     }
+}
+
+/// Returns the records of what the scheduler shows, for adopt mode, in which nothing is changed there.
+/// Whether Navarch has cordoned a node stays as it is, so that a resume is noticed afterward.
+fn observations(fleet: &FleetState, view: &SchedulerView) -> Vec<Kind> {
+    let record = |id: &String| {
+        let node = fleet.node(id)?;
+        Some(SchedulerNodeRecord {
+            cordoned_by_us: node.scheduler.as_ref().is_some_and(|one| one.cordoned_by_us),
+            not_ready: view.not_ready.get(id).cloned(),
+            activity: view.activity(fleet, id).into(),
+            ..plan(fleet, node, view.node(id)?, view, None).record
+        })
+    };
+    records(fleet, view.indexes.keys().filter_map(record).collect())
 }
 
 /// Returns proposals for the node records that have changed, in batches of up to `RECORDS`.

@@ -4,7 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use navarch_agent_protocol::machine_checks::JOIN_SCRIPT;
-use navarch_fleet::{Cause, ConditionSource, FleetState, INSTANCE_LABEL, LogTime, Node, Step};
+use navarch_fleet::{
+    Cause, ConditionSource, FleetState, INSTANCE_LABEL, LogTime, Node, Presence, Step,
+};
 use navarch_proto::fleet::{NotReady, NotifierSpec, not_ready::Verdict};
 use navarch_scheduler::SchedulerNode;
 
@@ -120,7 +122,7 @@ impl SchedulerView {
                 ..NotReady::default()
             };
             let is_reserved = self.node(id).is_some_and(|seen| seen.maintenance.is_some());
-            if is_reserved || is_outage_expected(node) {
+            if is_reserved || is_outage_expected(fleet, node) {
                 if known.is_none() {
                     continue;
                 }
@@ -248,9 +250,9 @@ fn with_join_failure(node: &Node, reason: String) -> String {
     }
 }
 
-/// Returns whether the node is expected to be not ready, because it is lost, in maintenance, or in
+/// Returns whether the node is expected to be not ready, because it is silent, in maintenance, or in
 /// an operation that is unrelated to its readiness and has not reached its verification.
-fn is_outage_expected(node: &Node) -> bool {
+fn is_outage_expected(fleet: &FleetState, node: &Node) -> bool {
     let is_own = |cause| match cause {
         Cause::NotJoined | Cause::ScaleDown => true,
         Cause::Fault => node.faults().any(|one| one.source == ConditionSource::Scheduler),
@@ -258,7 +260,7 @@ fn is_outage_expected(node: &Node) -> bool {
     };
     // An operator's repair, and its verification, also run during maintenance.
     let is_verified = node.is_being_verified();
-    node.is_lost()
+    fleet.presence(node, false) != Presence::Up
         || (node.maintenance_since().is_some() && !is_verified)
         || node.operation().is_some_and(|one| !is_own(one.cause) && !is_verified)
 }

@@ -113,7 +113,14 @@ impl Controller for SchedulerNodes {
         CHANGES
     }
 
+    fn works_while_adopting(&self) -> bool {
+        true
+    }
+
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
+        if let Some(summary) = leader.store().superseded() {
+            return Report { summary, ..Report::default() };
+        }
         let mut report = Report::default();
         let fleet = leader.view().fleet;
         let clock = leader.store().clock().clone();

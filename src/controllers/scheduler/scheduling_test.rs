@@ -392,3 +392,42 @@ async fn scheduler_node_and_its_job_are_kept_when_a_new_machine_reuses_the_old_o
     world.poll().await;
     assert_eq!(world.slurm.take_calls(), ["remove n1"]);
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn jobs_of_a_node_with_a_reused_address_protect_the_new_machine() {
+    let mut world = world(2, 0);
+    world.fleet.launched("i3", "a");
+    let metadata = NodeMetadata { internal_ip: "10.0.0.7".to_owned(), ..NodeMetadata::default() };
+    let (node_id, provider) = ("m-i3".to_owned(), "cloud".to_owned());
+    let request =
+        RegisterNodeRequest { node_id, provider, metadata: Some(metadata), ..Default::default() };
+    world
+        .fleet
+        .accept(Kind::RegisterNode(RegisterNode { request: Some(request), ..Default::default() }));
+    world.slurm.change("n1", |node| {
+        (node.hosts, node.partitions) = (vec!["10.0.0.7".to_owned()], Vec::new())
+    });
+    world.slurm.run("n1", &["pod train-0"]);
+    world.poll().await;
+    let (fleet, node) = (world.fleet.fleet(), world.fleet.node("m-i3"));
+    assert_eq!(
+        world.operations.schedulers.is_busy(&fleet, &node, world.fleet.now_ms()),
+        Some(true)
+    );
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn adopt_mode_shows_the_scheduler_as_it_is_now_and_changes_nothing_there() {
+    let mut world = world(2, 0);
+    world.slurm.change("n2", |node| node.cordoned_by_others = Some("cables".to_owned()));
+    world.poll().await;
+    world.cordon();
+    let begin =
+        navarch_proto::fleet::BeginAdoption { machine_tag: "old".to_owned(), ..Default::default() };
+    world.fleet.accept(Kind::BeginAdoption(begin));
+    world.slurm.change("n2", |node| node.cordoned_by_others = None);
+    world.slurm.take_calls();
+    world.poll().await;
+    assert!(navarch_store::leader::Controller::works_while_adopting(&world.nodes));
+    assert_eq!((&*world.scheduler_status("m-i2").0, world.slurm.take_calls()), ("", vec![]));
+}

@@ -55,6 +55,8 @@ pub(crate) struct SchedulerView {
     pub(super) indexes: BTreeMap<String, usize>,
     /// Positions in the scheduler's node list of nodes whose machine has been terminated.
     pub(super) gone: Vec<usize>,
+    /// The busy scheduler node that has the address of an unmatched fleet node, by the latter's ID.
+    pub(super) contested: BTreeMap<String, usize>,
     /// The IDs of the nodes without an instance that the scheduler no longer lists.
     pub(super) unlisted: BTreeSet<String>,
     /// The unlisted nodes whose name now belongs to a new scheduler node.

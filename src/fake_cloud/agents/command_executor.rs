@@ -46,6 +46,7 @@ impl CommandExecutor {
             output: result.clone().unwrap_or_default(),
             error: result.err().unwrap_or_default(),
             could_not_run: false,
+            has_begun: false,
         };
         (acknowledgement, fresh)
     }

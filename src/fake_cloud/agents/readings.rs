@@ -149,6 +149,7 @@ pub fn health_report(
     let results = checks.iter().chain(unasked).map(result).collect();
     let events = fault.xid.map(xid_event).into_iter().collect();
     api::ReportHealthRequest {
+        memo: Vec::new(),
         machine_facts: Default::default(),
         coverage: Default::default(),
         node_id: node_id.to_owned(),

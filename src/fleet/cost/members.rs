@@ -43,7 +43,7 @@ impl FleetState {
     /// Returns the cost per hour of an external pool's current members.
     fn rate(&self, pool: &str) -> Option<f64> {
         let price = self.member_price(pool).map_or(0.0, |price| price.per_hour);
-        Some(price * f64::from(self.member_count(pool)?))
+        Some(price * f64::from(self.present_members(pool)?))
     }
 
     /// Stores the cost of a pool's members so far, and records their current rate.

@@ -20,7 +20,7 @@ impl FleetState {
     /// Records the instance's final cost, up to the provider's `ended_ms` if set, or else up to the
     /// current time on the replicated clock. Does nothing at feature level 0.
     pub(crate) fn record_final_cost(&mut self, instance: &Instance, ended_ms: u64) {
-        if !self.supports(Feature::Costs) || instance.provider_ref.is_none() {
+        if !self.supports(Feature::Costs) || instance.provider_ref.is_none() || is_free(instance) {
             return;
         }
         let ended = LogTime::optional(ended_ms).unwrap_or(self.log_time).min(self.log_time);
@@ -148,7 +148,12 @@ impl FleetState {
 
 /// Returns whether the instance is presumed to be billed.
 pub(crate) fn is_billed(instance: &Instance) -> bool {
-    instance.provider_ref.is_some() && instance.may_have_machine()
+    instance.provider_ref.is_some() && instance.may_have_machine() && !is_free(instance)
+}
+
+/// Returns whether the machine is stopped, at a provider that does not bill it then.
+fn is_free(instance: &Instance) -> bool {
+    instance.listing.is_some_and(|one| one.is_free)
 }
 
 /// Converts nanodollars to US dollars.
@@ -165,7 +170,10 @@ fn cost(
     until: LogTime,
 ) -> impl Iterator<Item = (u32, u64)> {
     let earliest = LogTime::of_day(first.max(until.day().saturating_sub(KEPT_DAYS)));
-    cost_by_day(price_per_hour, (instance.rented_from().max(earliest), until))
+    cost_by_day(
+        price_per_hour,
+        (instance.billed_until.unwrap_or(instance.rented_from()).max(earliest), until),
+    )
 }
 
 fn key_of(instance: &Instance, day: u32) -> SpendingKey {

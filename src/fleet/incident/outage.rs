@@ -115,7 +115,7 @@ impl FleetState {
     }
 
     /// Returns the time of the node's last logged heartbeat or registration.
-    pub(super) fn last_contact(&self, node: &Node) -> LogTime {
+    pub(crate) fn last_contact(&self, node: &Node) -> LogTime {
         let seen = self.nodes.last_seen(node.number).map(|seen| seen.at);
         seen.unwrap_or_default().max(node.registered_at)
     }
@@ -125,7 +125,7 @@ impl FleetState {
     pub(super) fn outage_of(&self, node: &Node, open: Option<&Incident>) -> Option<Outage> {
         let is_leaving = self.is_leaving(node);
         let is_overdue = self.incidents.silences.contains_key(node.id.as_str());
-        if !is_leaving && !self.node_state(node, is_overdue).is_out_of_service() {
+        if !is_leaving && !node.state(self.is_silent(node, is_overdue)).is_out_of_service() {
             return None;
         }
         let failure = open.filter(|one| IncidentClass::of(one).is_failure());

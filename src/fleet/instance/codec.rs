@@ -42,6 +42,9 @@ pub(crate) fn to_record(instance: &Instance) -> fleet::InstanceRecord {
         adopted: instance.adopted,
         is_revocable: instance.is_revocable,
         launched_with: instance.launched_with.as_deref().cloned(),
+        act: instance.act.as_deref().cloned(),
+        listing: instance.listing,
+        billed_until_ms: ms_or_zero(instance.billed_until),
         replaced_by: text_of(instance.replaced_by.as_ref()),
         ordered: instance.ordered.as_ref().map(|ordered| fleet::OrderedLocation {
             region: ordered.region.to_string(),
@@ -87,6 +90,9 @@ pub(crate) fn from_record(
         adopted: record.adopted,
         is_revocable: record.is_revocable,
         launched_with: record.launched_with.map(Arc::new),
+        act: record.act.map(Arc::new),
+        listing: record.listing,
+        billed_until: LogTime::optional(record.billed_until_ms),
     })
 }
 

@@ -1,7 +1,7 @@
 use std::sync::Arc;
 
 use bytes::Bytes;
-use navarch_proto::fleet::{FailureKind, MachineSettings};
+use navarch_proto::fleet::{Act, FailureKind, Listing, MachineSettings};
 
 use super::{
     launch_failures::LaunchPlace,
@@ -80,6 +80,13 @@ pub struct Instance {
     /// The settings that the machine was launched with, saved when a new configuration changes
     /// them. `None` means that the machine matches the current configuration.
     pub launched_with: Option<Arc<MachineSettings>>,
+    /// The act of the current state. See [`Instance::act`]. This and the next need feature level 5.
+    pub(crate) act: Option<Arc<Act>>,
+    /// What the provider has listed of the machine, while its agent is silent.
+    #[doc(hidden)]
+    pub listing: Option<Listing>,
+    /// Until when the machine's cost is stored, because it was stopped for a while.
+    pub(crate) billed_until: Option<LogTime>,
 }
 
 /// The location in an instance's launch request.
@@ -139,6 +146,9 @@ impl Instance {
             adopted: false,
             is_revocable: false,
             launched_with: None,
+            act: None,
+            listing: None,
+            billed_until: None,
         }
     }
 
@@ -210,6 +220,7 @@ impl Instance {
         }
         self.state = state;
         self.state_since = now;
+        self.act = None;
         match state {
             InstanceState::Running if self.ready_at.is_none() => self.ready_at = Some(now),
             InstanceState::Terminated => self.terminated_at = Some(now),

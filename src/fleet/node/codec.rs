@@ -87,6 +87,7 @@ pub(crate) fn to_record(node: &Node) -> NodeRecord {
         lifecycle: node.lifecycle.as_deref().map(operation::codec::to_record),
         location: node.location.as_deref().cloned(),
         track_record: node.track_record.as_deref().cloned(),
+        unconfirmed: node.unconfirmed.as_deref().copied(),
         lost: loss.is_some(),
         lost_ms: loss.map_or(0, |loss| loss.at.as_ms()),
         lost_reason: loss.map(|loss| loss.reason.to_string()).unwrap_or_default(),
@@ -146,6 +147,7 @@ pub(crate) fn from_record(
         },
         location: record.location.clone().map(Arc::new),
         track_record: record.track_record.clone().map(Arc::new),
+        unconfirmed: record.unconfirmed.map(Arc::new),
         liveness: liveness(record),
         lifecycle: record
             .lifecycle

@@ -1,6 +1,9 @@
 use std::{collections::BTreeMap, sync::Arc};
 
-use navarch_proto::api::{self, NodeCommandType};
+use navarch_proto::{
+    api::{self, NodeCommandType},
+    fleet::Act,
+};
 
 use crate::{
     ids::{CommandId, NodeId},
@@ -34,6 +37,8 @@ pub struct NodeCommand {
     pub actor: Arc<str>,
     /// The index of the log entry that issued the command, used for sorting.
     pub sequence: u64,
+    /// The progress of a repair. See [`NodeCommand::act`]. Needs feature level 5.
+    pub(crate) act: Option<Arc<Act>>,
 }
 
 impl NodeCommand {

@@ -22,6 +22,7 @@ pub(crate) fn to_record(command: &NodeCommand) -> CommandRecord {
         error: command.error.to_string(),
         actor: command.actor.to_string(),
         sequence: command.sequence,
+        act: command.act.as_deref().cloned(),
     }
 }
 
@@ -44,6 +45,7 @@ pub(crate) fn from_record(
         error: stored(&record.error, usize::MAX),
         actor: texts.share(&record.actor),
         sequence: record.sequence,
+        act: record.act.map(Into::into),
     })
 }
 

@@ -9,7 +9,7 @@ pub(crate) mod command_codec;
 pub(crate) mod command_table;
 pub(crate) mod coverage;
 mod gpu_holders;
-mod inventory;
+pub(crate) mod inventory;
 pub(crate) mod liveness;
 pub(crate) mod machine_facts;
 pub(crate) mod model;

@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use navarch_proto::{
     api::{HealthStatus, NodeLocation, NodeStatus},
-    fleet::{NodeInventory, TrackRecord},
+    fleet::{NodeInventory, TrackRecord, Unconfirmed},
 };
 
 use super::{
@@ -110,6 +110,8 @@ pub struct Node {
     pub(crate) location: Option<Arc<NodeLocation>>,
     /// The node's recent repairs, checks and jobs.
     pub(crate) track_record: Option<Arc<TrackRecord>>,
+    /// Set from a restore until the node's agent has reported. Needs feature level 5.
+    pub(crate) unconfirmed: Option<Arc<Unconfirmed>>,
 }
 
 impl Node {

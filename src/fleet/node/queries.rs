@@ -80,6 +80,12 @@ impl FleetState {
         self.commands.get(id)
     }
 
+    /// The commands of all nodes that are not acknowledged, earliest deadline first.
+    #[doc(hidden)]
+    pub fn open_commands(&self) -> impl Iterator<Item = &Arc<NodeCommand>> {
+        self.commands.deadlines().filter_map(|(_, id)| self.commands.get(id.as_str()))
+    }
+
     /// A node's commands, in the order they were issued in; at most 200.
     pub fn commands_of(&self, node: &str) -> Vec<Arc<NodeCommand>> {
         let mut commands: Vec<Arc<NodeCommand>> =

@@ -19,6 +19,8 @@ named_enum! {
         Lost = "lost",
         /// The node's heartbeat is overdue. It is not declared lost while a breaker is open.
         Silent = "silent",
+/// The fleet was restored from a snapshot, and the node's agent has not reported since.
+Unconfirmed = "unconfirmed",
         /// The node is waiting for its work to end.
         Draining = "draining",
         /// The node's drain has finished.
@@ -100,7 +102,15 @@ impl FleetState {
     /// `Liveness::node_state` supplies. Without that, only the nodes of a dark domain are silent.
     #[doc(hidden)]
     pub fn node_state(&self, node: &Node, is_overdue: bool) -> NodeState {
-        let is_asleep = node.activity() == MachineActivity::Asleep;
-        node.state((is_overdue && !is_asleep) || self.is_in_outage(node))
+        match self.is_silent(node, is_overdue) {
+            is_silent if !node.shows_snapshot() => node.state(is_silent),
+            _ if node.is_lost() => NodeState::Lost,
+            true => NodeState::Silent,
+            false => NodeState::Unconfirmed,
+        }
+    }
+
+    pub(crate) fn is_silent(&self, node: &Node, is_overdue: bool) -> bool {
+        (is_overdue && node.activity() != MachineActivity::Asleep) || self.is_in_outage(node)
     }
 }

@@ -58,6 +58,6 @@ impl FleetState {
 
     /// Returns whether any fault of the node has lasted long enough to act on.
     pub fn has_confirmed_fault(&self, node: &Node, now: LogTime) -> bool {
-        node.faults().any(|fault| self.is_confirmed(node, fault, now))
+        !node.is_unconfirmed() && node.faults().any(|fault| self.is_confirmed(node, fault, now))
     }
 }

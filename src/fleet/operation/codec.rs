@@ -23,16 +23,7 @@ use crate::{
 pub(crate) fn to_record(lifecycle: &Lifecycle) -> LifecycleRecord {
     LifecycleRecord {
         conditions: lifecycle.conditions.iter().map(to_condition).collect(),
-        hold: lifecycle.hold.as_ref().map(|hold| OperatorHoldRecord {
-            actor: hold.actor.to_string(),
-            reason: hold.reason.to_string(),
-            since_ms: hold.since.as_ms(),
-            until_ms: ms_or_zero(hold.until),
-            cordons: hold.cordons,
-            drain: hold.drain.map(to_drain),
-            operation_id: if let HoldOwner::Operation(id) = hold.owner { id.0 } else { 0 },
-            rollout_id: if let HoldOwner::Rollout(id) = hold.owner { id.0 } else { 0 },
-        }),
+        hold: lifecycle.hold.as_ref().map(to_hold),
         operation: lifecycle.operation.as_ref().map(to_operation),
         scheduler_hold_ms: ms_or_zero(lifecycle.scheduler_hold_since),
         released_ms: ms_or_zero(lifecycle.released_at),
@@ -80,6 +71,19 @@ pub(crate) fn from_record(record: &LifecycleRecord) -> Result<Lifecycle, RecordE
     })
 }
 
+pub(crate) fn to_hold(hold: &OperatorHold) -> OperatorHoldRecord {
+    OperatorHoldRecord {
+        actor: hold.actor.to_string(),
+        reason: hold.reason.to_string(),
+        since_ms: hold.since.as_ms(),
+        until_ms: ms_or_zero(hold.until),
+        cordons: hold.cordons,
+        drain: hold.drain.map(to_drain),
+        operation_id: if let HoldOwner::Operation(id) = hold.owner { id.0 } else { 0 },
+        rollout_id: if let HoldOwner::Rollout(id) = hold.owner { id.0 } else { 0 },
+    }
+}
+
 /// Converts a clock, unless it has not started.
 pub(super) fn to_clock(clock: DrainRequest) -> Option<DrainRequestRecord> {
     clock.deadline.map(|_| to_drain(clock))
@@ -103,7 +107,7 @@ pub(super) fn from_drain(record: DrainRequestRecord) -> DrainRequest {
     }
 }
 
-fn to_condition(condition: &Condition) -> ConditionRecord {
+pub(crate) fn to_condition(condition: &Condition) -> ConditionRecord {
     ConditionRecord {
         source: condition.source.to_string(),
         rule: condition.rule.to_string(),
@@ -124,7 +128,7 @@ fn to_condition(condition: &Condition) -> ConditionRecord {
     }
 }
 
-fn from_condition(record: &ConditionRecord) -> Result<Condition, RecordError> {
+pub(crate) fn from_condition(record: &ConditionRecord) -> Result<Condition, RecordError> {
     let tried = Some(&record.tried).filter(|name| !name.is_empty());
     Ok(Condition {
         source: parse("condition source", &record.source, ConditionSource::named)?,

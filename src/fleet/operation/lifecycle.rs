@@ -91,12 +91,14 @@ impl Node {
     }
 
     /// Returns whether the node belongs in the index of nodes to re-evaluate: it has an operation,
-    /// or it is not terminated and is lost, cordoned or disputed, or has a non-advisory condition.
+    /// or it is not terminated and is lost, cordoned, disputed or unconfirmed, or has a condition
+    /// that is not advisory.
     pub(crate) fn is_tracked(&self) -> bool {
         let Lifecycle { conditions, hold, operation, .. } = self.lifecycle();
         let has_condition = conditions.iter().any(|one| one.class != ConditionClass::Advisory);
         let is_held = hold.is_some() || self.is_cordoned_by_others();
         operation.is_some()
             || (!self.is_gone() && (has_condition || is_held || self.is_disputed || self.is_lost()))
+            || self.is_unconfirmed()
     }
 }

@@ -231,7 +231,9 @@ impl FleetState {
         self.notifier_of(node.pool.as_ref()).is_some_and(|spec| spec.reports_work())
     }
 
-    pub(crate) fn has_webhook(&self, node: &Node) -> bool {
+    /// Returns whether the node's workload system is a webhook.
+    #[doc(hidden)]
+    pub fn has_webhook(&self, node: &Node) -> bool {
         self.has_workload_system(node) && !self.has_scheduler(node)
     }
 }

@@ -37,7 +37,7 @@ impl FleetState {
     /// Returns how many machines a pool has, and how many it should have.
     #[doc(hidden)]
     pub fn pool_size(&self, pool: &Pool) -> (u32, u32) {
-        match self.member_count(pool.name.as_str()) {
+        match self.present_members(pool.name.as_str()) {
             Some(members) => (members, members),
             None => (self.pool_counts(pool.name.as_str()).size(), self.wanted_size(pool)),
         }

@@ -26,6 +26,8 @@ pub struct Pool {
     pub reason: Arc<str>,
     /// The reason that launches are on hold, or empty if they are not.
     pub held_reason: Arc<str>,
+    /// The `kind` label of `held_reason` in metrics. Empty below feature level 5.
+    pub held_kind: Arc<str>,
     /// The reason that replacements are on hold, or empty if they are not.
     pub replacement_held: Arc<str>,
     /// The reason that scale-down is on hold, or empty if it is not.

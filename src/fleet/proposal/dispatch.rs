@@ -20,6 +20,7 @@ use crate::{
         adopt_machine, fail_instance, keep_instance, record_boot, record_orphan, record_purchase,
         record_termination, request_instance, terminate_instance, withdraw_termination,
     },
+    machine::apply::{acts, confirmation, listings},
     node::apply::{
         acknowledge_command, clear_lost, declare_lost, expire_commands, forget_node,
         hand_out_commands, mark_delivered, queue_command, record_digest, register_node,
@@ -96,6 +97,9 @@ pub(crate) fn dispatch(
         Kind::WithdrawTermination(proposal) => {
             withdraw_termination::apply(&proposal, state, context)
         }
+        Kind::RecordAct(proposal) => acts::record(&proposal, state, context),
+        Kind::RecordListings(proposal) => listings::record(&proposal, state),
+        Kind::ConfirmNode(proposal) => confirmation::confirm(&proposal, state, context),
         Kind::RefreshNodes(proposal) => requests::refresh(&proposal, state, context),
         Kind::CancelOperation(proposal) => requests::cancel(&proposal, state, context),
         Kind::RetryOperation(proposal) => requests::retry(proposal, state, context),

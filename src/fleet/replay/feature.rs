@@ -75,6 +75,8 @@ pub(crate) enum Feature {
     /// A job is recorded once it has ended, a repair clears only earlier faults, and a termination
     /// that the provider has not accepted can be withdrawn.
     Effects,
+    /// Acts on machines and their providers' listings are records, and a restored node is unconfirmed.
+    Machines,
 }
 
 impl Feature {
@@ -116,6 +118,7 @@ impl Feature {
             | Self::JobRecords
             | Self::TypedReasons => 3,
             Self::LeaderPlans | Self::Effects => 4,
+            Self::Machines => 5,
         }
     }
 

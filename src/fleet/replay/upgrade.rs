@@ -11,6 +11,7 @@ use crate::{
     event::Context,
     incident::apply::follow,
     instance::apply::relaunches,
+    machine::apply::{acts, confirmation},
     node::model::Node,
     operation::{
         apply::lifecycle::edit,
@@ -42,6 +43,10 @@ pub(crate) fn enter_level(state: &mut FleetState, context: &mut Context<'_>, lev
     }
     if level == Feature::Incidents.level() {
         follow::begin(state);
+    }
+    if level == Feature::Machines.level() {
+        acts::begin(state);
+        confirmation::withdraw_all(state);
     }
 }
 

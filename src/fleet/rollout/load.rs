@@ -50,9 +50,10 @@ impl RolloutLoad {
 }
 
 impl Node {
-    /// Returns whether the node is unhealthy, or is cordoned other than as a spare.
+    /// Returns whether the node is unhealthy or unconfirmed, or is cordoned other than as a spare.
     pub fn is_out_of_service(&self) -> bool {
-        let is_held = self.wants_attention() || self.is_cordoned_by_others();
+        let is_held =
+            self.wants_attention() || self.is_cordoned_by_others() || self.is_unconfirmed();
         !self.is_gone() && self.spare_since.is_none() && is_held
     }
 }

@@ -17,8 +17,8 @@ use super::{
     ssh::Ssh,
 };
 use crate::{
-    InstanceType, Machine, MachineLocation, MachineState, Order, OrderCheck, OrderSpec, Provider,
-    ProviderError, Restart, Termination,
+    Claims, InstanceType, Machine, MachineLocation, MachineState, Order, OrderCheck, OrderSpec,
+    Provider, ProviderError, Restart, Termination,
     call_kind::Kind,
     cloud::{Caller, CloudOptions, is_older},
     environment::Environment,
@@ -41,9 +41,6 @@ const MAX_REQUEST_AGE: Duration = Duration::from_secs(40 * 3_600);
 pub(crate) struct StaticProvider {
     rack: Rack,
     wipe_command: String,
-    /// The launches whose attempt to allocate a host got no response, each with the index of that
-    /// host.
-    lost: Mutex<HashMap<String, usize>>,
     /// Hosts powered on for a launch, with the launch's instance ID and the power-on time.
     woken: Mutex<HashMap<String, (String, Instant)>>,
 }
@@ -77,7 +74,7 @@ impl StaticProvider {
             session: tokio::sync::Mutex::default(),
         };
         let wipe_command = options.text("wipe_command").to_owned();
-        Ok(Self { rack, wipe_command, lost: Mutex::default(), woken: Mutex::default() })
+        Ok(Self { rack, wipe_command, woken: Mutex::default() })
     }
 
     /// Validates a launch request and returns the hosts that match its type and zone.
@@ -109,16 +106,18 @@ impl StaticProvider {
 
     /// If an earlier attempt to allocate a host to this launch got no response, polls that host to
     /// learn the result.
-    async fn resolve_lost_claim(&self, order: &str) -> Result<(), ProviderError> {
-        let lost = || self.lost.lock();
-        let Some(host) = lost().get(order).and_then(|at| self.rack.hosts.get(*at)) else {
+    async fn resolve_lost_claim(
+        &self,
+        order: &str,
+        claims: &dyn Claims,
+    ) -> Result<(), ProviderError> {
+        let name = claims.unanswered();
+        let Some(host) = self.rack.hosts.iter().find(|host| Some(host.name()) == name) else {
             return Ok(());
         };
         match self.rack.run_action(host, Action::Status).await {
-            Ok(_) => {
-                lost().remove(order);
-                Ok(())
-            }
+            Ok(_) if self.rack.find(order).is_some() => Ok(()),
+            Ok(_) => claims.record(None).await,
             Err(TransportError::NotSent(why) | TransportError::Lost(why)) => {
                 Err(ProviderError::Ambiguous(format!(
                     "host {} does not respond, and may already be allocated to this launch: \
@@ -135,7 +134,7 @@ impl StaticProvider {
         host: &Host,
         order: &str,
         spec: &OrderSpec,
-        session: u64,
+        (session, claims): (u64, &dyn Claims),
     ) -> Result<(), ProviderError> {
         let claim = Claim {
             order: order.to_owned(),
@@ -145,19 +144,16 @@ impl StaticProvider {
         };
         let document = document(&claim);
         let action = Action::Claim { order, document: &document, user_data: &spec.user_data };
+        claims.record(Some(&host.name())).await?;
         match self.rack.run_action(host, action).await {
+            Ok(_) if self.rack.find(order).is_some() => Ok(()),
             // A failure to connect is not an error here: the host is now marked as unreachable, so
             // the next attempt chooses another host.
-            Ok(_) | Err(TransportError::NotSent(_)) => Ok(()),
-            Err(TransportError::Lost(why)) => {
-                let at = self.rack.hosts.iter().position(|one| std::ptr::eq(one, host));
-                let mut lost = self.lost.lock();
-                lost.extend(at.map(|at| (order.to_owned(), at)));
-                Err(ProviderError::Ambiguous(format!(
-                    "lost the SSH connection while allocating host {}: {why}",
-                    host.name()
-                )))
-            }
+            Ok(_) | Err(TransportError::NotSent(_)) => claims.record(None).await,
+            Err(TransportError::Lost(why)) => Err(ProviderError::Ambiguous(format!(
+                "lost the SSH connection while allocating host {}: {why}",
+                host.name()
+            ))),
         }
     }
 
@@ -229,9 +225,18 @@ impl StaticProvider {
 #[async_trait]
 impl Provider for StaticProvider {
     async fn order(&self, order: &Order, session: u64) -> Result<Machine, ProviderError> {
+        self.order_with(order, session, &Mutex::new(None)).await
+    }
+
+    async fn order_with(
+        &self,
+        order: &Order,
+        session: u64,
+        claims: &dyn Claims,
+    ) -> Result<Machine, ProviderError> {
         let (id, spec) = (order.instance_id.as_str(), order.spec()?);
         let fitting = self.matching_hosts(order, &spec)?;
-        self.resolve_lost_claim(id).await?;
+        self.resolve_lost_claim(id, claims).await?;
         let mut is_fresh = self.rack.take_over(session).await;
         self.rack.poll_all(RECENT).await;
         if self.rack.find(id).is_some()
@@ -259,7 +264,7 @@ impl Provider for StaticProvider {
                 }
                 return Err(self.wake(&fitting, id, session).await);
             };
-            self.claim(reservation.host, id, &spec, session).await?;
+            self.claim(reservation.host, id, &spec, (session, claims)).await?;
         }
     }
 

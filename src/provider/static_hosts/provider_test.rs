@@ -246,3 +246,16 @@ async fn until_up<T>(attempt: impl AsyncFn() -> Result<T, ProviderError>) -> T {
     }
     panic!("the host did not come up");
 }
+
+#[tokio::test]
+async fn new_leader_claims_no_second_host_while_the_first_is_down() {
+    let Some(mut racks) = Racks::start(2).await else { return };
+    let (spec, claims) = (racks.spec(""), navarch_host::Mutex::new(None));
+    let first = provider(&spec).order_with(&order("i-1"), 1, &claims).await.unwrap();
+    let host = racks.hosts.iter_mut().find(|host| Some(host.port) == first.ssh_port).unwrap();
+    host.stop();
+    let error = provider(&spec).order_with(&order("i-1"), 2, &claims).await.unwrap_err();
+    assert!(matches!(error, ProviderError::Ambiguous(_)), "{error}");
+    host.start().await;
+    assert_eq!(provider(&spec).order_with(&order("i-1"), 2, &claims).await, Ok(first));
+}

@@ -109,7 +109,9 @@ impl Mean {
         if node.instance_id.is_none() || !may_run_work(node) {
             return;
         }
-        let last = last_heartbeat(fleet, node, heartbeat, now_ms);
+        // The work of a machine that has vanished starts elsewhere, and would count twice.
+        let is_up = !heartbeat.is_late(now_ms);
+        let last = last_heartbeat(fleet, node, heartbeat, now_ms).filter(|_| is_up);
         let (at_ms, percent) = last.unwrap_or((0, UTILIZATION_UNKNOWN));
         // An unhealthy node counts as possibly busy unless it reports idle GPUs, because it may
         // still run jobs and a scale-down would remove it first.

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use navarch_fleet::CommandState;
 use navarch_proto::{
-    api::{AckCommandRequest, CommandResult},
+    api::{AckCommandRequest, CommandResult, ReportHealthRequest},
     fleet::{MarkDelivered, proposal::Kind},
 };
 
@@ -65,14 +65,26 @@ impl AgentLink<'_> {
             true => QUIET_REPORT_INTERVAL,
             false => fleet.settings().health_check_interval_ms,
         };
-        let is_due = machine.has_news || machine.reported_at + interval <= now;
+        // A real agent learns from its heartbeats that the node has changed.
+        let has_changed = !machine.has_blind_agent
+            && fleet.records_machines()
+            && machine.memo.1 != node.revision.0;
+        let is_due = machine.has_news
+            || (has_changed
+                && machine.reported_at + fleet.settings().health_check_interval_ms <= now)
+            || machine.reported_at + interval <= now;
         if !is_due && !machine.has_unreported(now) {
             return;
         }
-        let report = machine.report(now);
+        let report = ReportHealthRequest { memo: machine.memo.0.clone(), ..machine.report(now) };
         // Drop the fleet state before the call, so that the state machine need not copy it.
         drop(fleet);
-        let _ = self.plane.finish(self.plane.api().report_health(report));
+        let memo =
+            self.plane.finish(self.plane.api().report_health(report)).ok().and_then(|one| one.memo);
+        if let Some(memo) = memo.filter(|_| !machine.has_blind_agent) {
+            machine.memo =
+                (memo, self.plane.fleet().node(&machine.id).map_or(0, |node| node.revision.0));
+        }
     }
 
     fn run_command(&self, world: &mut World, number: usize) {
@@ -90,7 +102,19 @@ impl AgentLink<'_> {
                 .propose(&actor, Kind::MarkDelivered(MarkDelivered { node_id, command_ids }));
         }
         let polled = self.plane.api().polled(&command).parameters;
-        let Some(outcome) = world.execute(number, &command, &polled) else { return };
+        let acts = world.disruptions.len();
+        let Some(outcome) = world.execute(number, &command, &polled) else {
+            if world.disruptions.len() > acts && command.repair().is_some() {
+                let begun = AckCommandRequest {
+                    node_id,
+                    command_id,
+                    has_begun: true,
+                    ..Default::default()
+                };
+                let _ = self.plane.finish(self.plane.api().ack_command(begun));
+            }
+            return;
+        };
         let machine = &mut world.machines[number];
         let (result, error) = match outcome {
             Outcome::Succeeded => (CommandResult::Succeeded, ""),

@@ -3,6 +3,7 @@
 //! 2012).
 
 use navarch_host::SharedRng;
+use navarch_store::OPERATING_LEVEL;
 
 use super::{
     scenario::{
@@ -24,6 +25,9 @@ const QUEUE_EVERY: u64 = 7;
 const SITE_EVERY: u64 = 4;
 /// One in this many random scenarios groups its machines into racks.
 const RACKS_EVERY: u64 = 3;
+
+/// One in this many random scenarios begins a feature level lower, and rises close to an event.
+const RISE_EVERY: u64 = 10;
 /// One in this many random scenarios has multi-node jobs and too little capacity for some of them.
 const GANGS_EVERY: u64 = 11;
 /// How long those scenarios last, so that repeated attempts add up.
@@ -150,7 +154,20 @@ impl Scenario {
         add_setbacks(&dice, &mut setup, &mut events);
         add_holds(&dice, &mut events);
         events.sort_by_key(|event| event.at);
-        Self { seed, level, duration, setup, events }
+        add_strategies(&dice, &mut setup);
+        let rises = level > OPERATING_LEVEL && seed % RISE_EVERY == 6;
+        let rises_at =
+            rises.then(|| events[dice.0.below(events.len())].at + dice.between(0, 6 * MINUTE));
+        let level = if rises { OPERATING_LEVEL } else { level };
+        Self { seed, level, rises_at, duration, setup, events }
+    }
+}
+
+/// Gives some of the pools that scale by their load one of the other strategies that do.
+fn add_strategies(dice: &Dice, setup: &mut Setup) {
+    use Autoscaling::{Composite, Predictive, Queue, Reactive};
+    for pool in setup.pools.iter_mut().filter(|one| one.autoscaling == Some(Reactive)) {
+        pool.autoscaling = Some(dice.pick(&[Reactive, Reactive, Predictive, Queue, Composite]));
     }
 }
 

@@ -1,4 +1,5 @@
 use bytes::Bytes;
+use navarch_fleet::HIGHEST_LEVEL;
 use navarch_proto::fleet::{ScalePool, proposal::Kind};
 use navarch_store::OPERATING_LEVEL;
 
@@ -44,6 +45,7 @@ struct Run<'a> {
     oracle: Oracle,
     /// The events that are still to come.
     events: &'a [Event],
+    rises_at: u64,
     /// The index of the last fleet event that was copied to the simulation's log.
     logged: u64,
     outcome: Outcome,
@@ -99,6 +101,7 @@ impl<'a> Run<'a> {
             operator: Operator::default(),
             oracle: Oracle::default(),
             events: &scenario.events,
+            rises_at: scenario.rises_at.map_or(NEVER, |at| after(START, at)),
             logged: 0,
             outcome: Outcome::default(),
         })
@@ -110,6 +113,9 @@ impl<'a> Run<'a> {
         while let Some(event) = self.events.first().filter(|event| after(START, event.at) <= now) {
             self.events = &self.events[1..];
             self.perform(event)?;
+        }
+        if self.rises_at <= now {
+            self.plane.raise_level(HIGHEST_LEVEL)?;
         }
         self.operator.follow_up(&mut self.world.lock(), &mut self.plane)?;
         let agents = AgentLink { plane: &self.plane };

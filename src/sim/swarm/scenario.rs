@@ -13,6 +13,9 @@ pub struct Scenario {
     pub(crate) seed: u64,
     /// The replica group's feature level.
     pub(crate) level: u32,
+    /// When the level rises to the highest, in seconds from the start.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) rises_at: Option<u32>,
     pub(crate) duration: u32,
     pub(crate) setup: Setup,
     pub(crate) events: Vec<Event>,
@@ -332,8 +335,11 @@ impl Scenario {
 
     /// Returns the scenario as YAML, with one line for each event.
     pub fn to_yaml(&self) -> String {
-        let Self { seed, level, duration, setup, events } = self;
+        let Self { seed, level, rises_at, duration, setup, events } = self;
         let mut text = format!("seed: {seed}\nlevel: {level}\nduration: {duration}\n");
+        if let Some(rises_at) = rises_at {
+            text += &format!("rises_at: {rises_at}\n");
+        }
         text += &format!("setup: {}\nevents: [\n", flow(setup));
         for event in events {
             text += &format!("  {},\n", flow(event));

@@ -165,6 +165,10 @@ pub(crate) enum Preflight {
 #[serde(rename_all = "kebab-case")]
 pub(crate) enum Autoscaling {
     Reactive,
+    Predictive,
+    /// The queue depth is never reported, so the strategy has no data.
+    Queue,
+    Composite,
     Scheduled,
     /// The pool's jobs come from a queue that the scheduler reports.
     Demand,
@@ -319,6 +323,9 @@ impl PoolSetup {
         lines.extend(self.autoscaling.map(|autoscaling| match autoscaling {
             Autoscaling::Reactive => "autoscaling: {type: reactive}".to_owned(),
             Autoscaling::Demand => "autoscaling: {type: demand}".to_owned(),
+Autoscaling::Predictive => "autoscaling: {type: predictive}".to_owned(),
+Autoscaling::Queue => "autoscaling: {type: queue, jobs_per_node: 1}".to_owned(),
+Autoscaling::Composite => "autoscaling: {type: composite, autoscalers: [{type: reactive}, {type: predictive}]}".to_owned(),
             Autoscaling::Scheduled => format!(
                 "autoscaling: {{type: scheduled, schedule: [{{start: 9, end: 10, min_nodes: \
                  {max_nodes}, max_nodes: {max_nodes}}}, {{start: 10, end: 24, min_nodes: \

@@ -189,12 +189,16 @@ impl LeaderSession {
 
 /// Returns the proposal's variant name, for use in crash point names. For `AdvanceOperation`, the
 /// name also has the cause, the step and the change: `AdvanceOperation.fault.drain.start`.
+/// For `RecordAct`, it has the state.
 fn verb(kind: &Kind, view: &View) -> String {
     if let Kind::AdvanceOperation(advance) = kind
         && let Some(operation) = view.fleet.node(&advance.node_id).and_then(|node| node.operation())
     {
         let change = format!("{:?}", advance.change()).to_lowercase();
         return format!("AdvanceOperation.{}.{}.{change}", operation.cause, advance.step);
+    }
+    if let Kind::RecordAct(act) = kind {
+        return format!("RecordAct.{}", format!("{:?}", act.state()).to_lowercase());
     }
     let text = format!("{kind:?}");
     text.split('(').next().unwrap_or_default().to_owned()

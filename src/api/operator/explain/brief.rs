@@ -139,6 +139,10 @@ impl Facts<'_> {
         let own = shell_command("explain node", id);
         let has = |kind| self.problems.iter().any(|one| one.kind == kind);
         Some(match (fleet.restriction(node), fleet.pause_of_node(node)) {
+            _ if self.state == NodeState::Unconfirmed => {
+                "wait for its agent's report, or see `navarch snapshot end-adoption --dry-run`"
+                    .to_owned()
+            }
             _ if is_stopped && self.state.is_failed() => {
                 "look for a common cause, such as power or the network; see `navarch status`"
                     .to_owned()

@@ -1,4 +1,4 @@
-use navarch_analysis::operation_info;
+use navarch_analysis::{operation_info, termination_wait};
 use navarch_fleet::{FleetState, Instance, InstanceState, LogTime};
 use navarch_proto::api::ExplainResponse;
 use navarch_provider::set_up::set_up_of;
@@ -50,6 +50,10 @@ pub(super) fn explain(
     if let Some(node) = fleet.node_of_instance(instance.id.as_str()) {
         findings.push(finding("node", format!("{}, {}", node.id, node.scheduling_state)));
     }
+    if let Some(listing) = instance.listing.filter(|_| instance.is_stopped()) {
+        let bill = if listing.is_free { ", and does not bill it" } else { "" };
+        findings.push(finding("power", format!("the provider lists the machine as stopped{bill}")));
+    }
     if let Some(old) = &instance.replaces {
         findings.push(finding("takes the place of", old.as_str()));
     }
@@ -76,6 +80,13 @@ fn waits_for(fleet: &FleetState, instance: &Instance, now: LogTime) -> String {
             let pool = fleet.pool(instance.pool.as_str());
             let held = pool.map_or("", |pool| &*pool.held_reason);
             let because = if held.is_empty() { String::new() } else { format!(" ({held})") };
+            let claim = instance.act();
+            if claim.may_have_effect() {
+                return format!(
+                    "host {} to show whether this launch has claimed it{because}",
+                    claim.host
+                );
+            }
             format!(
                 "the provider's response; the launch request is retried with the same \
                  idempotency key{because}"
@@ -99,11 +110,7 @@ fn waits_for(fleet: &FleetState, instance: &Instance, now: LogTime) -> String {
         {
             wait
         }
-        InstanceState::Terminating => {
-            "the provider to confirm the termination; the request is repeated until the provider \
-             confirms"
-                .to_owned()
-        }
+        InstanceState::Terminating => termination_wait(fleet, instance),
         InstanceState::Failed if instance.may_have_machine() => {
             "the provider to terminate the instance's machine".to_owned()
         }
@@ -123,13 +130,10 @@ fn termination_delay(fleet: &FleetState, instance: &Instance) -> Option<String> 
     } else if fleet.is_observed(instance) {
         Some(format!("provider {provider} to leave observe mode, in which nothing is terminated"))
     } else {
-        let is_busy = fleet.node_of_instance(id.as_str())?.delays_termination();
-        is_busy.then(|| {
-            format!(
-                "the end of work that has started since the drain; `navarch instance terminate {id} \
-                 --force` ends it"
-            )
-        })
+        fleet
+            .node_of_instance(id.as_str())?
+            .delays_termination()
+            .then(|| termination_wait(fleet, instance))
     }
 }
 

@@ -78,12 +78,9 @@ fn scale(target: u32) -> Kind {
 #[tokio::test(flavor = "current_thread")]
 async fn pool_explanation_lists_each_reason_that_blocks_scaling() {
     let pool = || "a".to_owned();
+    let held = HoldPool { pool: pool(), reason: "out of stock".to_owned(), ..Default::default() };
     let steps: [(&str, Vec<Kind>, &str); 7] = [
-        (
-            "held",
-            vec![Kind::HoldPool(HoldPool { pool: pool(), reason: "out of stock".to_owned() })],
-            "purchases: paused: out of stock",
-        ),
+        ("held", vec![Kind::HoldPool(held)], "purchases: paused: out of stock"),
         (
             "in cooldown",
             vec![decision("cooldown", "cooling down until 1970-01-01T00:01:00Z (busy)", true)],

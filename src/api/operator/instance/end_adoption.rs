@@ -1,8 +1,8 @@
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use navarch_fleet::{
-    Drain, FleetState, IncidentClass, LogTime, Mode, Node, Operation, SchedulingState, Step,
-    limits::REPAIR_HOLDS_MS,
+    Drain, EventKind, FleetState, IncidentClass, LogTime, Mode, Node, Operation, SchedulingState,
+    Step, limits::REPAIR_HOLDS_MS,
 };
 use navarch_proto::{
     api::{EndAdoptionRequest, EndAdoptionResponse, ListIncidentsRequest},
@@ -62,16 +62,45 @@ fn forecast(api: &Api, fleet: &FleetState) -> EndAdoptionResponse {
         fleet.nodes().filter(|node| !node.is_gone() && api.liveness.of(node.number).seen_ms == 0);
     message.silent_nodes = silent.map(|node| node.id.to_string()).collect();
     message.objections = objections(api);
+    let unconfirmed = fleet.tracked_nodes().filter(|node| node.is_unconfirmed());
+    let heard = unconfirmed.filter(|node| api.liveness.of(node.number).seen_ms > 0);
+    message.unconfirmed_nodes = heard.map(|node| node.id.to_string()).collect();
+    message.uncordons = uncordons(fleet);
     let now = api.store.log_time();
     message.disruptions = fleet.nodes().filter_map(|node| disruption(fleet, node, now)).collect();
-    let EndAdoptionResponse { terminations, unregistered, silent_nodes, disruptions, .. } =
-        &mut message;
-    [terminations, unregistered, silent_nodes, disruptions].into_iter().for_each(truncate_lines);
+    let EndAdoptionResponse {
+        terminations,
+        unregistered,
+        silent_nodes,
+        disruptions,
+        unconfirmed_nodes,
+        uncordons,
+        ..
+    } = &mut message;
+    [terminations, unregistered, silent_nodes, disruptions, unconfirmed_nodes, uncordons]
+        .into_iter()
+        .for_each(truncate_lines);
     if let Some(at) = fleet.adoption().map(|adoption| adoption.snapshot_at) {
         message.snapshot_time = Some(at.to_timestamp());
         message.recently_faulty_nodes = recently_faulty(fleet, at, now);
     }
     message
+}
+
+/// Returns the nodes whose uncordon a webhook gets once adopt mode ends.
+fn uncordons(fleet: &FleetState) -> Vec<String> {
+    let mut ids = BTreeSet::new();
+    for event in fleet.events_since(0, usize::MAX) {
+        if event.kind == EventKind::AdoptionBegun.as_str() {
+            ids.clear();
+        } else if event.kind == EventKind::NodeUncordoned.as_str() {
+            ids.extend(event.subject.strip_prefix("node/"));
+        }
+    }
+    let nodes = ids.into_iter().filter_map(|id| fleet.node(id));
+    let nodes = nodes
+        .filter(|node| node.scheduling_state == SchedulingState::Active && fleet.has_webhook(node));
+    nodes.map(|node| node.id.to_string()).collect()
 }
 
 /// Describes the usable nodes whose last repair had not lasted a week at the time of the snapshot.
@@ -92,7 +121,13 @@ pub(crate) fn recently_faulty(
         .collect();
     let is_usable = |id: &str| {
         let node = fleet.node(id).filter(|node| !node.is_gone());
-        node.is_some_and(|node| !fleet.node_state(node, false).is_out_of_service())
+        // The agent of a confirmed node has said whether the fault returned.
+        let is_unknown = |node: &Node| {
+            node.is_unconfirmed() || fleet.adoption().is_none() || !fleet.records_machines()
+        };
+        node.is_some_and(|node| {
+            is_unknown(node) && !node.state(fleet.is_in_outage(node)).is_out_of_service()
+        })
     };
     let usable = latest.values().filter(|one| is_usable(&one.node_id));
     let mut lines = usable

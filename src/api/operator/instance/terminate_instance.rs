@@ -35,6 +35,10 @@ pub(crate) async fn terminate_instance(
         instance_revision: 0,
         witness: witness.into(),
         jobs,
+        deadline_ms: match request.deadline_ms {
+            ms @ 1.. if fleet.records_machines() => call.now().plus_ms(ms).as_ms(),
+            _ => 0,
+        },
     };
     let committed = call.propose(Kind::TerminateInstance(terminate), &author).await?;
     let fleet = call.api.store.view().fleet;

@@ -115,7 +115,7 @@ async fn scale_down_after_snapshot_restore_reports_the_node_whose_heartbeat_it_w
     let (named, warning) = scaled_to_one(&store, &liveness);
     assert_eq!(named, ["m2"]);
     assert!(warning.starts_with("the pool does not shrink until node m2"), "{warning}");
-    assert_eq!(explained(&store, &liveness), warning);
+    assert_eq!(explained(&store, &liveness), format!("{warning}; 2 out of service"));
     let (node_id, node_revision) = ("m2".to_owned(), fleet.node("m2").unwrap().revision.0);
     accept(&store, Kind::DeclareLost(DeclareLost { node_id, node_revision, ..Default::default() }));
     assert_eq!(scaled_to_one(&store, &liveness), (vec!["m2".to_owned()], String::new()));

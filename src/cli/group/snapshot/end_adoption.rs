@@ -96,13 +96,19 @@ fn render_forecast(forecast: &api::EndAdoptionResponse, screen: Screen) -> Strin
         0 => Vec::new(),
         count => vec![format!("{count} agents: {}", forecast.unknown_agent_ids.join(", "))],
     };
-    let sections = [
+    let at = forecast.snapshot_time.map_or("the snapshot".to_owned(), |at| at.to_string());
+    let unconfirmed = format!(
+        "Nodes whose agents cannot report what happened after {at}, or have not yet.\nTheir records count as current from now on, so cordon each that has had a fault since:"
+    );
+    let sections: [(&str, _); _] = [
         ("Due to be terminated:", &forecast.terminations),
         ("Nodes whose jobs may be killed by a drain or repair:", &forecast.disruptions),
         (
             "Nodes that can get jobs, and had a hardware fault in the week before the snapshot:",
             &forecast.recently_faulty_nodes,
         ),
+        (&unconfirmed, &forecast.unconfirmed_nodes),
+        ("Nodes for which the webhook gets an uncordon:", &forecast.uncordons),
         ("Will be terminated unless their agents register in time:", &forecast.unregistered),
         (
             "Nodes that have sent no heartbeat to this leader yet. If they stay silent, they are \
@@ -118,13 +124,6 @@ fn render_forecast(forecast: &api::EndAdoptionResponse, screen: Screen) -> Strin
             parts.push(format!("{title}\n  {}", lines.join("\n  ")));
         }
     }
-    parts.extend(forecast.snapshot_time.map(|at| {
-        format!(
-            "XIDs after {at} are forgotten. Cordon each node on which this finds a fault's evidence:\n  \
-             find STATE_DIR/evidence -name '*.tar' -newermt @{}",
-            at.seconds
-        )
-    }));
     parts.join("\n\n")
 }
 

@@ -1,15 +1,22 @@
 use std::sync::Arc;
 
+use async_trait::async_trait;
 use bytes::Bytes;
 use navarch_fleet::{Instance, LogTime};
-use navarch_provider::{Machine, Order, ProviderError, RetryAdvice, labels, timestamp::millis};
+use navarch_proto::fleet::{RecordAct, act::State};
+use navarch_provider::{
+    Claims, Machine, Order, ProviderError, RetryAdvice, labels, timestamp::millis,
+};
 use navarch_store::leader::LeaderSession;
 
 use super::{
     launch_response::had_no_effect, sent_launches::SentLaunches,
     unresolved_launches::UnresolvedLaunches, withdrawal::is_needed,
 };
-use crate::provider::rate_limited_provider::RateLimitedProvider;
+use crate::{
+    instance::acts::{Acts, progress},
+    provider::rate_limited_provider::RateLimitedProvider,
+};
 
 /// One attempt to send a launch request to its provider.
 pub(super) struct LaunchAttempt {
@@ -17,6 +24,7 @@ pub(super) struct LaunchAttempt {
     pub(super) sent: SentLaunches,
     pub(super) instance: Arc<Instance>,
     pub(super) unresolved: UnresolvedLaunches,
+    pub(super) acts: Acts,
 }
 
 /// The result of one attempt to send a launch request.
@@ -26,6 +34,23 @@ pub(super) enum Attempted {
     /// This replica may no longer be the leader.
     NotLeader,
     Answered(Box<Result<Machine, ProviderError>>),
+}
+
+#[async_trait]
+impl Claims for LaunchAttempt {
+    fn unanswered(&self) -> Option<String> {
+        let act = self.acts.of(&self.leader.view().fleet, &self.instance);
+        act.may_have_effect().then_some(act.host)
+    }
+
+    async fn record(&self, host: Option<&str>) -> Result<(), ProviderError> {
+        let state = if host.is_some() { State::Sent } else { State::Refused };
+        let record = RecordAct { host: host.unwrap_or_default().to_owned(), ..progress(state, "") };
+        let recorded = self.acts.record(&self.leader, &self.instance, record).await;
+        recorded.map_err(|why| {
+            ProviderError::Ambiguous(format!("cannot record the claim of a host: {why}"))
+        })
+    }
 }
 
 impl LaunchAttempt {
@@ -55,7 +80,7 @@ impl LaunchAttempt {
         let in_doubt_since =
             self.unresolved.last_attempt(&self.leader.view().fleet, &self.instance);
         self.leader.crash_point("order", "before");
-        let answer = permitted.order(&order, self.leader.session()).await;
+        let answer = permitted.order_with(&order, self.leader.session(), &self).await;
         self.leader.crash_point("order", "after");
         if !had_no_effect(&answer) {
             self.unresolved.note_attempt(&self.instance.id, LogTime::from_ms(self.leader.now_ms()));

@@ -232,7 +232,12 @@ impl LaunchPlanner<'_> {
         let backoff = self.fleet.backoff_of(&place.offering()?);
         if let Some((closed, _)) = backoff.filter(|(_, backoff)| backoff.until > self.now) {
             let error = self.fleet.refusal_of(closed).map(str::to_owned);
-            return Some(LaunchHold::ProviderBackoff { offering: Box::new(closed.clone()), error });
+            let kind = self.fleet.refusal_kind(closed).unwrap_or_default();
+            return Some(LaunchHold::ProviderBackoff {
+                offering: Box::new(closed.clone()),
+                error,
+                kind,
+            });
         }
         let launch = place.launch()?;
         if placement.tried.contains(&launch) {
@@ -305,7 +310,11 @@ mod tests {
             (ProviderError::Unanswered(text()), "other"),
             (ProviderError::Ambiguous(text()), "other"),
         ] {
-            let hold = LaunchHold::Unconfirmed { provider: text(), error: error.to_string() };
+            let hold = LaunchHold::Unconfirmed {
+                provider: text(),
+                error: error.to_string(),
+                kind: Default::default(),
+            };
             assert_eq!(hold_label(&hold.to_string()), expected, "{hold}");
         }
     }

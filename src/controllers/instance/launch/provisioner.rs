@@ -29,6 +29,7 @@ use super::{
     withdrawal::{unneeded, withdraw},
 };
 use crate::{
+    instance::acts::Acts,
     periods::{BUSY_PERIOD, IDLE_PERIOD},
     provider::{
         in_flight_calls::{Due, InFlightCalls},
@@ -54,6 +55,7 @@ pub(crate) struct Provisioner {
     retries: Retries<InstanceId>,
     unresolved_launches: UnresolvedLaunches,
     sent: SentLaunches,
+    acts: Acts,
     earlier_cluster: EarlierCluster,
     /// The latest error of each launch request that is still unconfirmed after several attempts.
     launch_errors: BTreeMap<InstanceId, LaunchError>,
@@ -74,6 +76,7 @@ impl Provisioner {
             retries,
             unresolved_launches,
             sent: SentLaunches::default(),
+            acts: Acts::default(),
             earlier_cluster: EarlierCluster::default(),
             launch_errors: BTreeMap::new(),
         }
@@ -113,6 +116,7 @@ impl Provisioner {
         let fleet = leader.view().fleet;
         let clock = leader.store().clock().clone();
         let until = clock.now() + PASS_TIMEOUT;
+        self.acts.refresh(&fleet, leader.now_ms());
         let mut due = self.due(&fleet, clock.now());
         loop {
             let providers = Arc::clone(&self.providers);
@@ -121,7 +125,8 @@ impl Provisioner {
                 let body = self.providers.complete(instance.id.as_str(), &instance.request_body);
                 let unresolved = self.unresolved_launches.clone();
                 let (leader, sent) = (leader.clone(), self.sent.clone());
-                LaunchAttempt { leader, sent, instance, unresolved }.run(provider, body)
+                LaunchAttempt { leader, sent, instance, unresolved, acts: self.acts.clone() }
+                    .run(provider, body)
             });
             let Some((instance, attempted)) = self.calls.next(&clock, until).await else { break };
             match attempted {
@@ -251,6 +256,7 @@ impl Provisioner {
             let hold = LaunchHold::Unconfirmed {
                 provider: instance.provider.to_string(),
                 error: error.to_string(),
+                kind: failure_kind(error),
             };
             let launch_error = LaunchError { pool: instance.pool.clone(), hold };
             self.launch_errors.insert(instance.id.clone(), launch_error);

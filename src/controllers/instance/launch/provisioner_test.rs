@@ -312,7 +312,8 @@ async fn provisioner_polls_faster_while_launches_are_pending() {
     assert_eq!(period(), IDLE_PERIOD);
     world.order("i1", "a");
     assert_eq!(period(), BUSY_PERIOD);
-    let hold = HoldPool { pool: "a".to_owned(), reason: "no capacity".to_owned() };
+    let hold =
+        HoldPool { pool: "a".to_owned(), reason: "no capacity".to_owned(), kind: String::new() };
     world.accept(Kind::HoldPool(hold));
     world.accept(Kind::RecordPurchase(RecordPurchase {
         instance_id: "i1".to_owned(),
@@ -350,4 +351,18 @@ async fn cost_and_availability_strategies_choose_provider_by_its_listed_price_an
         let ordered: Vec<_> = fleet.instances().map(|one| one.provider.to_string()).collect();
         assert_eq!(ordered, [expected], "{strategy}");
     }
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn node_that_registers_before_its_launch_is_recorded_gets_the_zone_of_its_machine() {
+    let world = TestFleet::new(vec![pool("a", 0, 5)]);
+    world.order("i1", "a");
+    world.register("m-i1", "", None);
+    world.accept(Kind::RecordPurchase(navarch_proto::fleet::RecordPurchase {
+        instance_id: "i1".to_owned(),
+        provider_ref: "m-i1".to_owned(),
+        zone: "eu-2".to_owned(),
+        ..Default::default()
+    }));
+    assert_eq!(&*world.node("m-i1").zone, "eu-2");
 }

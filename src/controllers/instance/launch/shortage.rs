@@ -14,7 +14,7 @@ use navarch_scaling::LaunchHold;
 use uuid::Builder;
 
 use super::launch_planner::LaunchPlanner;
-use crate::{cost, reasons::truncate_reason};
+use crate::{cost, instance::objections, reasons::truncate_reason};
 
 /// Maximum number of launch requests per run of the provisioner. The next run plans the rest.
 const LAUNCHES_PER_PASS: usize = 256;
@@ -64,7 +64,10 @@ pub(super) fn missing(fleet: &FleetState, spec: &PoolSpec) -> u32 {
     let target = fleet.pool(&spec.name).map_or(0, |pool| fleet.wanted_size(pool));
     let counts = fleet.pool_counts(&spec.name);
     let size = if planted::is(Bug::CountOnlyRegistered) { counts.running } else { counts.size() };
-    target.saturating_sub(size)
+    match target.saturating_sub(size) {
+        0 => 0,
+        missing => missing.saturating_sub(objections::returning(fleet, &spec.name)),
+    }
 }
 
 /// Returns how many instances can be launched before occupancy exceeds `max_nodes`.
@@ -161,9 +164,12 @@ fn serving(planner: &LaunchPlanner<'_>, spec: &PoolSpec) -> Vec<Kind> {
 /// Returns the proposal that sets or clears the reason why a pool's launches are on hold, if the
 /// reason has changed.
 fn hold(fleet: &FleetState, pool: &PoolSpec, reason: Option<LaunchHold>) -> Option<Kind> {
+    let kind = reason.as_ref().filter(|_| fleet.records_machines()).map_or("", LaunchHold::label);
     let reason = truncate_reason(reason.map(|reason| reason.to_string()).unwrap_or_default());
-    let stored = &fleet.pool(&pool.name)?.held_reason;
-    (**stored != *reason).then(|| Kind::HoldPool(HoldPool { pool: pool.name.clone(), reason }))
+    let stored = fleet.pool(&pool.name)?;
+    ((&*stored.held_reason, &*stored.held_kind) != (&reason, kind)).then(|| {
+        Kind::HoldPool(HoldPool { pool: pool.name.clone(), reason, kind: kind.to_owned() })
+    })
 }
 
 /// Generates a unique instance ID that sorts by time (UUID v7).

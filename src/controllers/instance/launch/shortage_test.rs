@@ -44,7 +44,7 @@ fn fail(world: &TestFleet, id: &str, kind: FailureKind) {
 
 fn hold(world: &TestFleet, reason: &str) {
     let (pool, reason) = ("a".to_owned(), reason.to_owned());
-    world.accept(Kind::HoldPool(HoldPool { pool, reason }));
+    world.accept(Kind::HoldPool(HoldPool { pool, reason, kind: "other".to_owned() }));
 }
 
 #[tokio::test(flavor = "current_thread")]

@@ -11,6 +11,7 @@
 
 mod disposal;
 mod listing_history;
+mod listings;
 pub(crate) mod orphans;
 pub(crate) mod orphans_limit;
 mod orphans_plan;

@@ -202,6 +202,8 @@ impl Orphans {
         let abandoned: Vec<_> = abandoned.iter().map(|one| unanswered(one)).collect();
         if leader.apply_steps(abandoned, report).await.is_continue() {
             self.act(leader, &name, findings, report).await;
+            let listings = self.listings(&leader.view().fleet, &name, &machines, log_now);
+            let _ = leader.apply_steps(listings, report).await;
         }
     }
 

@@ -357,3 +357,22 @@ async fn instances_of_terminated_machines_are_marked_failed_despite_a_low_provid
         assert_eq!(failed(&world).len(), expected);
     }
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn stopped_machine_is_shown_as_stopped_and_not_billed_until_its_agent_is_back() {
+    let mut whole = spec(vec![pool("a", 0, 5)]);
+    whole.providers[0].r#type = "aws".to_owned();
+    let world = TestFleet::with_spec(whole);
+    world.running("i1", "a");
+    world.cloud().list_from_now(vec![listed(&world, "m-i1", &[(labels::CLUSTER, MINE)])]);
+    world.cloud().stop("m-i1");
+    let spent = || world.fleet().spent_this_month("a", LogTime::from_ms(world.now_ms()));
+    world.advance(3_600).await;
+    world.reconcile(&mut orphans(&world));
+    assert!(navarch_analysis::instance_info(&world.fleet(), &world.instance("i1")).stopped);
+    world.advance(36_000).await;
+    assert!((spent() - 2.0).abs() < 0.01, "{}", spent());
+    world.register("m-i1", "z1", None);
+    world.advance(3_600).await;
+    assert!(!world.instance("i1").is_stopped() && (spent() - 4.0).abs() < 0.01, "{}", spent());
+}

@@ -122,8 +122,12 @@ impl Drainer {
             Err(error) => {
                 let what = if is_accepted(&node) { "drain status" } else { "drain" };
                 report.fail(format!("{what} request for node {id} will be retried: {error}"));
-                record(Occupancy::Unknown(format!("the {what} request failed: {error}")));
+                let unknown = Occupancy::Unknown(format!("the {what} request failed: {error}"));
+                record(unknown.clone());
                 timers.failed(id, now);
+                // No notification is pending now, whose answer this would make stale.
+                let step = fleet.node(node.id.as_str()).and_then(|node| waits_for(node, &unknown));
+                let _ = leader.apply_steps(step.filter(|_| !is_accepted(&node)), report).await;
                 return;
             }
         };
@@ -152,8 +156,11 @@ impl Drainer {
         let awaits_answer = workloads == Workloads::Notified && seen.occupancy == Occupancy::Free;
         match awaits_answer {
             true => None,
-            false => conclude(fleet, node, &seen, why)
-                .or_else(|| waits_for(fleet, node, &seen.occupancy)),
+            false => conclude(fleet, node, &seen, why).or_else(|| {
+                // Any change of the node's record would make the answer to a pending notification stale.
+                let may_record = is_accepted(node) || !fleet.has_workload_system(node);
+                waits_for(node, &seen.occupancy).filter(|_| may_record)
+            }),
         }
     }
 
@@ -199,12 +206,10 @@ fn is_accepted(node: &Node) -> bool {
 }
 
 /// Returns a proposal that records what a node's drain is waiting for, if that has changed.
-fn waits_for(fleet: &FleetState, node: &Node, occupancy: &Occupancy) -> Option<Kind> {
+fn waits_for(node: &Node, occupancy: &Occupancy) -> Option<Kind> {
     let node_id = node.id.as_str().to_owned();
     let record = SchedulerNodeRecord { node_id, waits_for: occupancy.work(), ..Default::default() };
-    // Any change of the node's record would make the answer to a pending notification stale.
-    let is_news = !is_finished(node)
-        && (is_accepted(node) || !fleet.has_workload_system(node))
+    let is_news = node.scheduling_state.unfinished_drain().is_some()
         && node.scheduler != SchedulerStatus::of_record(&record);
     is_news.then(|| {
         Kind::RecordSchedulerNodes(RecordSchedulerNodes { nodes: vec![record], joined: Vec::new() })

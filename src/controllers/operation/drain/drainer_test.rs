@@ -261,3 +261,16 @@ async fn new_leader_resumes_drain_in_progress() {
     world.reconcile(&mut world.drainer());
     assert_eq!(state(&world).0, "drained");
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn error_of_a_drain_request_is_recorded_for_the_node() {
+    let world = world("webhook");
+    world.workloads.answer([failed()]);
+    drain(&world, 0);
+    world.reconcile(&mut world.drainer());
+    let waits_for = world.node("m-i1").scheduler.as_ref().map(|one| one.waits_for.to_string());
+    assert!(
+        waits_for.as_ref().is_some_and(|text| text.contains("the drain request failed")),
+        "{waits_for:?}"
+    );
+}

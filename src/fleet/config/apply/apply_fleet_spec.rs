@@ -140,6 +140,7 @@ fn new_pool(spec: &PoolSpec) -> Result<Arc<Pool>, Refusal> {
         revision: Revision(1),
         reason: first_reason(spec),
         held_reason: Arc::default(),
+        held_kind: Arc::default(),
         replacement_held: Arc::default(),
         scale_down_held: Arc::default(),
         demand: None,

@@ -110,7 +110,7 @@ fn required_mode(kind: &Kind) -> RequiredMode {
         | Kind::AdvanceOperation(_)
         | Kind::RefreshNodes(_)
         | Kind::ChangeOperations(_)
-        | Kind::WithdrawTermination(_)
+        | Kind::WithdrawTermination(_) | Kind::RecordAct(_) | Kind::RecordListings(_) | Kind::ConfirmNode(_)
         | Kind::CancelOperation(_)
         | Kind::RetryOperation(_)
         | Kind::AdvanceRollout(_)

@@ -5,11 +5,13 @@ use crate::{
     group::adoption::Adoption,
     ids::check_text,
     incident::apply::follow,
+    machine::apply::{acts, confirmation},
     operation::apply::{requests, stale_drains},
     outcome::Refusal,
     replay::feature::Feature,
     rollout::apply::rollouts,
     state::FleetState,
+    time::LogTime,
     wording::wording,
 };
 
@@ -33,6 +35,9 @@ pub(crate) fn apply(
         restored_ms: proposal.restored_ms,
         adopted: 0,
     };
+    if state.records_machines() {
+        context.date_events(LogTime::from_ms(proposal.restored_ms));
+    }
     if state.supports(Feature::Effects) {
         state.journal.skip_lost_indexes(proposal.restored_ms.saturating_sub(context.now.as_ms()));
     }
@@ -42,6 +47,10 @@ pub(crate) fn apply(
         .change("machine_tag", "", &state.machine_tag);
     context.emit(event);
     state.adoption = Some(adoption);
+    if state.records_machines() {
+        acts::doubt_terminations(state);
+        confirmation::withdraw_all(state);
+    }
     if state.supports(Feature::StandDown) {
         state.restored_ms = proposal.restored_ms;
         state.superseded_ms = 0;

@@ -4,6 +4,7 @@ use crate::{
     event::{Context, Event, EventKind, Subject},
     ids::InstanceId,
     instance::state::InstanceState,
+    machine::apply::confirmation,
     outcome::Refusal,
     replay::feature::Feature,
     state::FleetState,
@@ -40,6 +41,7 @@ pub(crate) fn apply(
     if state.supports(Feature::Operations) {
         forget_outdated_cordons(state, adoption.restored_ms);
     }
+    confirmation::resume(state, context);
     Ok(Accepted::default())
 }
 

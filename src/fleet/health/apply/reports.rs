@@ -139,7 +139,7 @@ pub(crate) fn record_at_registration(
 }
 
 /// Updates a node's health after its conditions may have changed. `node` is the earlier record.
-pub(super) fn follow_conditions(state: &mut FleetState, context: &mut Context<'_>, node: &Node) {
+pub(crate) fn follow_conditions(state: &mut FleetState, context: &mut Context<'_>, node: &Node) {
     let (id, now) = (node.id.as_str(), context.now);
     match state.nodes.get(id).filter(|one| one.lifecycle != node.lifecycle).cloned() {
         Some(edited) => {

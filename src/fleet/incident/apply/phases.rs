@@ -56,15 +56,18 @@ impl Record {
 
 /// Starts a new phase if the node's time now belongs to another account, or has another rate.
 pub(super) fn follow(state: &mut FleetState, record: &mut Record, node: &Node, outage: &Outage) {
-    let (class, fault) = (Some(outage.class), outage.fault.as_str().into());
-    let account = Some(to_account(&Account { class, fault, ..state.group_of(node) }));
+    // An outage in a restored snapshot may have ended long ago.
+    let class = if node.shows_snapshot() { IncidentClass::Unobserved } else { outage.class };
+    let fault = outage.fault.as_str().into();
+    let account = Some(to_account(&Account { class: Some(class), fault, ..state.group_of(node) }));
     // A drain must not split unobserved time, because a confirmation covers only the current phase.
-    let may_have_jobs = outage.class != IncidentClass::Unobserved && !state.is_confirmed_down(node);
+    let may_have_jobs = class != IncidentClass::Unobserved && !state.is_confirmed_down(node);
     let (rate, now_ms) =
         (Some(rate(&record.incident, node, may_have_jobs)), state.log_time.as_ms());
     let is_confirmed = |phase: &IncidentPhase| {
         class_of(phase) == IncidentClass::Unobserved
             && outage.since.is_some()
+            && !node.shows_snapshot()
             && now_ms.saturating_sub(phase.since_ms) <= CONFIRMATION_MS
     };
     let since_ms = match record.current() {

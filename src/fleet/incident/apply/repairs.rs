@@ -10,7 +10,10 @@ use crate::{
         table::Stored,
     },
     limits::MAX_INCIDENT_REPAIRS,
-    node::model::Node,
+    node::{
+        command::{CommandState, NodeCommand},
+        model::Node,
+    },
     operation::{
         model::{Cause, Step, StepResult},
         repair_action::RepairAction,
@@ -27,7 +30,6 @@ pub(crate) fn record(
     result: StepResult,
     gpus: &BTreeSet<Arc<str>>,
 ) -> bool {
-    let is_repair = |cause| matches!(cause, Cause::Fault | Cause::Unreachable | Cause::Operator);
     let operation = node.operation().filter(|one| is_repair(one.cause));
     let (Some(operation), Some(id)) = (operation, state.open_incident_id(node.id.as_str())) else {
         return false;
@@ -49,6 +51,42 @@ pub(crate) fn record(
     };
     state.incidents.edit(id, |incident| add(incident, repair));
     true
+}
+
+/// Adds a repair that has outlived its operation to the incident of that time. Nothing verifies it.
+pub(crate) fn record_late(state: &mut FleetState, command: &NodeCommand, end: CommandState) {
+    let (node_id, issued_at) = (command.node_id.as_str(), command.issued_at);
+    let operation = state.finished_operations().rev().find(|one| {
+        one.node_id == command.node_id
+            && one.created_at <= issued_at
+            && Some(issued_at) <= one.finished_at
+    });
+    let operation = operation.filter(|one| is_repair(one.cause) && end != CommandState::Expired);
+    let incidents = state.incidents.of_node(node_id);
+    let was_open = |one: &&&Stored| {
+        one.started_ms <= issued_at.as_ms() && one.ended_ms.is_none_or(|ms| issued_at.as_ms() <= ms)
+    };
+    let (Some(operation), Some(id), Some(action)) =
+        (operation, incidents.iter().rfind(was_open).map(|one| one.id), command.repair())
+    else {
+        return;
+    };
+    let is_restart = command.is_by_provider() && action == RepairAction::Reboot;
+    let repair = IncidentRepair {
+        action: if is_restart { Step::Restart.name() } else { action.name() }.to_owned(),
+        operation_id: operation.id.to_string(),
+        requested: operation.cause == Cause::Operator,
+        started_at: Some(issued_at.to_timestamp()),
+        finished_at: Some(state.log_time.to_timestamp()),
+        succeeded: end == CommandState::Succeeded,
+        outcome: RepairOutcome::Unknown.to_string(),
+        history_keys: Vec::new(),
+    };
+    state.incidents.edit(id, |incident| add(incident, repair));
+}
+
+fn is_repair(cause: Cause) -> bool {
+    matches!(cause, Cause::Fault | Cause::Unreachable | Cause::Operator)
 }
 
 fn add(incident: &mut Incident, repair: IncidentRepair) {

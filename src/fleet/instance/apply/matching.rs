@@ -174,6 +174,12 @@ pub(super) fn run(state: &mut FleetState, context: &mut Context<'_>, instance: &
     if let Some(node_id) =
         state.instances.get(instance.id.as_str()).and_then(|one| one.node_id.clone())
     {
+        // The agent may have registered before the provider said where the machine is.
+        let lacks_zone = |node: &Arc<Node>| node.region.is_empty() && node.zone.is_empty();
+        if state.records_machines() && state.node(node_id.as_str()).is_some_and(lacks_zone) {
+            let place = (Arc::clone(&instance.region), Arc::clone(&instance.zone));
+            state.nodes.update(node_id.as_str(), |node| (node.region, node.zone) = place);
+        }
         missing_gpus::check(state, context, &node_id);
         // Adopted machines may already run jobs, so they are not cordoned for a preflight check or
         // set aside as spares.

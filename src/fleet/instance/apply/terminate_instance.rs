@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use navarch_proto::fleet::{Accepted, TerminateInstance, Witness};
+use navarch_proto::fleet::{Accepted, Act, TerminateInstance, Witness};
 
 use super::{instances, relaunches, withdraw_termination};
 use crate::{
@@ -39,6 +39,11 @@ pub(crate) fn apply(
                 if by_operator { Refusal::precondition(message) } else { Refusal::stale(message) }
             })?;
         terminate(state, context, &instance, &proposal.reason, &permit);
+        let is_surplus = !by_operator && instance.state == InstanceState::PendingRegistration;
+        if state.records_machines() {
+            let act = Act { is_surplus, deadline_ms: proposal.deadline_ms, ..Act::default() };
+            state.instances.update(instance.id.as_str(), |record| record.act = Some(Arc::new(act)));
+        }
     }
     // Repeating a termination with `--force` stops its wait for work that has started since.
     let is_news = after != instance.state || proposal.witness() == Witness::Busy;

@@ -1,5 +1,6 @@
 use navarch_proto::fleet::{Accepted, FailureKind, WithdrawTermination};
 
+use super::matching;
 use crate::{
     event::{Context, Event, EventKind, Subject},
     instance::{model::Instance, state::InstanceState},
@@ -50,6 +51,13 @@ pub(crate) fn apply(
         proposal.instance_revision,
         instance.revision,
     )?;
+    if instance.act().may_have_effect() {
+        return Err(Refusal::stale(format!("the provider may be terminating instance {id}")));
+    }
+    if instance.is_revocable && instance.act().is_surplus {
+        await_agent(state, context, &instance, reason);
+        return Ok(shared::accepted_instance(state, id));
+    }
     let node = state.node_being_terminated(&instance).cloned();
     let node =
         node.ok_or_else(|| Refusal::stale(format!("no operation terminates instance {id}")))?;
@@ -72,6 +80,28 @@ pub(crate) fn apply(
     edit(state, node.id.as_str(), |lifecycle| lifecycle.terminates_if_free = false);
     results::postpone(state, context, &node, &reason, 0);
     Ok(shared::accepted_instance(state, id))
+}
+
+/// Takes back the termination of a machine without a node. Its agent gets its full time again.
+fn await_agent(
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+    instance: &Instance,
+    reason: std::sync::Arc<str>,
+) {
+    let (id, after) = (instance.id.as_str(), InstanceState::PendingRegistration);
+    let event = Event::new(EventKind::InstanceBought, Subject::Instance(id)).reason(&reason);
+    context.emit(event.change("state", instance.state, after));
+    state.instances.update(id, |record| {
+        record.enter(after, context.now);
+        (record.is_revocable, record.status_message) = (false, reason);
+        record.booted_at = record.booted_at.map(|_| context.now);
+    });
+    if let Some((node, instance)) =
+        matching::waiting_node(state, instance).zip(state.instance(id).cloned())
+    {
+        matching::join(state, context, &node, &instance);
+    }
 }
 
 /// Returns a replacement that has not happened to the pool's hourly budget.

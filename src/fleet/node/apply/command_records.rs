@@ -62,6 +62,7 @@ pub(crate) fn completed_command(
         error: Arc::default(),
         actor: Arc::from(context.actor),
         sequence: context.index,
+        act: None,
     }))
 }
 

@@ -5,6 +5,7 @@ use crate::{
     event::{Context, EventKind},
     health::apply::gpu_records,
     ids::CommandId,
+    incident::apply::repairs,
     limits::{MAX_OUTPUT_BYTES, MAX_REASON_BYTES},
     node::command::CommandState,
     operation::apply::results::CommandEnd,
@@ -31,6 +32,10 @@ pub(super) fn finish(
     let repaired = match &owner {
         Some(node) => end.record_incidents(state, context, node),
         None if end.could_not_run => None,
+        None if end.command.is_under_way() && end.command.actor.starts_with("controller:") => {
+            repairs::record_late(state, end.command, end.state);
+            None
+        }
         None => gpu_records::record_repair(state, context, end.command, end.state),
     };
     let is_expired = end.state == CommandState::Expired;
@@ -61,10 +66,9 @@ pub(crate) fn cancel(state: &mut FleetState, context: &mut Context<'_>, id: &str
 /// Expires a node's open repair commands, which would otherwise kill the node's jobs once it is
 /// back in service. Does nothing at feature level 0.
 pub(crate) fn cancel_repairs(state: &mut FleetState, context: &mut Context<'_>, node_id: &str) {
-    let open = state
-        .commands
-        .open(node_id)
-        .filter(|one| state.supports(Feature::Repairs) && one.repair().is_some());
+    let open = state.commands.open(node_id).filter(|one| {
+        state.supports(Feature::Repairs) && one.repair().is_some() && !one.is_under_way()
+    });
     let ids: Vec<CommandId> = open.map(|command| command.id.clone()).collect();
     let reason = wording!(state.level(), repair_cancelled());
     for id in ids {

@@ -2,8 +2,12 @@ use navarch_proto::fleet::Accepted;
 
 use super::commands;
 use crate::{
-    event::Context, ids::CommandId, limits::MAX_EXPIRED, node::command::CommandStep,
-    operation::apply::results::CommandEnd, state::FleetState,
+    event::Context,
+    ids::CommandId,
+    limits::MAX_EXPIRED,
+    node::command::{CommandStep, NodeCommand},
+    operation::apply::results::CommandEnd,
+    state::FleetState,
 };
 
 /// Expires up to [`MAX_EXPIRED`] commands whose deadline has passed, oldest first.
@@ -20,7 +24,7 @@ pub(crate) fn apply(state: &mut FleetState, context: &mut Context<'_>) -> Accept
             continue;
         };
         let after = command.state.next(CommandStep::Expire);
-        let error = "its deadline passed without an acknowledgement";
+        let error = why_expired(state, &command);
         commands::finish(
             state,
             context,
@@ -29,4 +33,16 @@ pub(crate) fn apply(state: &mut FleetState, context: &mut Context<'_>) -> Accept
         );
     }
     Accepted { count: due.len() as u64, ..Accepted::default() }
+}
+
+fn why_expired(state: &FleetState, command: &NodeCommand) -> &'static str {
+    let node = state.node(command.node_id.as_str());
+    let Some(node) = node.filter(|_| command.is_host_repair() && command.is_under_way()) else {
+        return "its deadline passed without an acknowledgement";
+    };
+    if node.is_lost() || command.parameters.get("boot_id") == Some(&node.boot_id()) {
+        "the machine has not returned from the host repair within `health.host_repair_timeout`"
+    } else {
+        "the machine has booted after the host repair, but its GPU driver has not started"
+    }
 }

@@ -4,6 +4,7 @@ use super::command_records;
 use crate::{
     event::{Context, EventKind},
     limits::MAX_OPEN_COMMANDS,
+    machine::apply::acts,
     node::command::CommandStep,
     outcome::Refusal,
     proposal::shared,
@@ -35,6 +36,9 @@ pub(crate) fn apply(
         }
         state.commands.update(id, |record| record.state = after);
         context.emit(command_records::command_event(EventKind::CommandDelivered, &command, after));
+        if command.is_host_repair() {
+            acts::accept(state, &command);
+        }
         count += 1;
     }
     Ok(Accepted { count, ..Accepted::default() })

@@ -57,6 +57,7 @@ pub(crate) fn apply(
         error: Arc::default(),
         actor,
         sequence: context.index,
+        act: None,
     });
     Ok(Accepted { command_id, ..Accepted::default() })
 }

@@ -20,6 +20,7 @@ use crate::{
         state::InstanceStep,
     },
     limits::{MAX_GPUS, MAX_ID_BYTES, MAX_LABEL_BYTES, MAX_LABELS},
+    machine::apply::{confirmation, listings},
     node::{
         inventory,
         liveness::Liveness,
@@ -121,6 +122,7 @@ fn revived(state: &FleetState, request: &RegisterNodeRequest, node: Arc<Node>) -
         lifecycle: None,
         location: None,
         track_record: None,
+        unconfirmed: None,
         instance_id: None,
         pool: None,
         ..(*node).clone()
@@ -173,7 +175,7 @@ fn create(
         .nodes
         .mint_number()
         .ok_or_else(|| Refusal::exhausted("all 4,294,967,295 node numbers are used up"))?;
-    let mut node = blank(id, number);
+    let mut node = Node { unconfirmed: confirmation::of_new_node(state), ..blank(id, number) };
     fill(&mut node, &registration, state, context);
     let event = Event::new(EventKind::NodeRegistered, Subject::Node(node.id.as_str()))
         .change("pool", "", node.pool.as_ref().map_or("", PoolName::as_str))
@@ -220,6 +222,9 @@ fn refresh(
         (after.spare_since, after.awaits_preflight) = (None, false);
     }
     state.nodes.update(before.id.as_str(), |node| *node = after);
+    if let Some(id) = &before.instance_id {
+        listings::set(state, id.as_str(), None);
+    }
     if let Some(instance) = registration.instance
         && before.instance_id.as_ref() != Some(&instance.id)
     {
@@ -273,6 +278,7 @@ fn blank(id: NodeId, number: NodeNumber) -> Node {
         lifecycle: None,
         location: None,
         track_record: None,
+        unconfirmed: None,
     }
 }
 

@@ -12,6 +12,7 @@ use super::{
 use crate::{
     event::{Context, EventKind},
     health::condition::{Condition, ConditionClass, ConditionSource},
+    machine::apply::confirmation,
     node::{
         apply::{command_records, commands, scheduling},
         model::Node,
@@ -159,7 +160,10 @@ pub(crate) fn uncordon(
         operations::finish(state, context, id, OperationState::Canceled, &message);
         commands::cancel_repairs(state, context, id);
         state.end_spare(&node);
-        state.nodes.update(id, |record| record.awaits_preflight = false);
+        state.nodes.update(id, |record| {
+            record.awaits_preflight = false;
+            confirmation::note_cleared(record);
+        });
     }
     let kind = (!keep_verdict && !is_active).then_some(EventKind::NodeUncordoned);
     settle_from(state, context, &node, Note { kind, reason });

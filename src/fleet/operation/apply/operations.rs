@@ -112,7 +112,7 @@ pub(super) fn restate(state: &mut FleetState, id: &str, need: &Need) {
     });
 }
 
-/// Ends a node's operation, cancels its open command, and retains its record.
+/// Ends a node's operation, cancels its command unless that has begun, and retains its record.
 pub(crate) fn finish(
     state: &mut FleetState,
     context: &mut Context<'_>,
@@ -122,7 +122,10 @@ pub(crate) fn finish(
 ) {
     let Some(node) = state.nodes.get(id).cloned() else { return };
     let Some(operation) = node.operation() else { return };
-    if let Some(command) = &operation.command {
+    let runs_on = |id: &str| {
+        !state.is_leaving(&node) && state.command(id).is_some_and(|one| one.is_under_way())
+    };
+    if let Some(command) = operation.command.as_ref().filter(|id| !runs_on(id.as_str())) {
         commands::cancel(state, context, command.as_str(), &format!("canceled: {message}"));
     }
     context.emit(event(EventKind::OperationFinished, operation, message).change(

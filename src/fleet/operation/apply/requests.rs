@@ -197,9 +197,16 @@ pub(crate) fn cancel_restored(state: &mut FleetState, context: &mut Context<'_>)
 
 /// Restarts the clocks of a restored snapshot, because today's jobs have not had that time.
 fn restart_clocks(state: &mut FleetState) {
-    for id in state.tracked_nodes().map(|node| node.id.clone()).collect::<Vec<_>>() {
-        edit(state, id.as_str(), |lifecycle| {
+    let (now, keeps_limit) = (state.log_time, state.records_machines());
+    for node in state.tracked_nodes().cloned().collect::<Vec<_>>() {
+        let limit_ms = state.repair_wait_ms(&node);
+        edit(state, node.id.as_str(), |lifecycle| {
+            let fault = lifecycle.clocks.fault;
             lifecycle.clocks = Clocks::NONE;
+            if keeps_limit {
+                (lifecycle.clocks.fault, lifecycle.dead_work) =
+                    (fault.restarted(limit_ms, now), DrainRequest::until(None));
+            }
             let drain = lifecycle.operation.as_mut().and_then(|one| one.drain.as_mut());
             drain.into_iter().for_each(|one| *one = DrainRequest::until(None));
         });

@@ -70,6 +70,13 @@ impl CommandEnd<'_> {
         match node.operation().and_then(Operation::step)? {
             _ if self.state != CommandState::Succeeded => None,
             // A node that has rebooted since the restore would have registered again.
+            Step::Reboot
+                if node.registered_at.as_ms() < state.restored_ms && state.records_machines() =>
+            {
+                Some(
+                    "the agent did not reboot, because the restored snapshot has an earlier boot ID for the node",
+                )
+            }
             Step::Reboot if node.registered_at.as_ms() < state.restored_ms => Some(
                 "the agent did not reboot, because the restored snapshot has an earlier boot ID \
                  for the node; restart the agent, so that it registers again",
@@ -87,6 +94,8 @@ impl CommandEnd<'_> {
         let was_delivered = self.command.state == CommandState::Delivered;
         // A command timeout fails the step only if the machine went down and did not come back.
         let stays_down = match operation.step()? {
+            // A dead machine would not fetch the next command either.
+            Step::ResetGpu | Step::Reboot if state.records_machines() => node.is_lost(),
             Step::Run | Step::Reboot => was_delivered && node.is_lost(),
             Step::Restart => operation.is_confirmed && node.is_lost(),
             Step::RepairHost => was_delivered,

@@ -15,6 +15,7 @@ use crate::{
     proposal::shared,
     replay::feature::Feature,
     state::FleetState,
+    time::LogTime,
 };
 
 pub(crate) fn apply(
@@ -51,7 +52,10 @@ fn reopen(state: &mut FleetState, context: &mut Context<'_>, node: &Node, reason
     if reopens {
         let has_witnesses = state.supports(Feature::Occupancy);
         drain.accepted |= node.operation().is_some_and(|one| one.has_done(Step::Drain));
-        let next = SchedulingState::Draining(Drain { drained: false, ..drain });
+        // An operator's termination keeps its deadline until the provider has accepted it.
+        let kept = state.instance_of(node).and_then(|one| LogTime::optional(one.act().deadline_ms));
+        let deadline = kept.or(drain.deadline);
+        let next = SchedulingState::Draining(Drain { drained: false, deadline, ..drain });
         scheduling::set_scheduling_state(
             state,
             context,
@@ -67,6 +71,7 @@ fn reopen(state: &mut FleetState, context: &mut Context<'_>, node: &Node, reason
             // The deadline was meant for the jobs of the earlier drain.
             if let Some(request) = &mut hold.drain {
                 request.deadline.take_if(|at| has_witnesses || *at <= context.now);
+                request.deadline = kept.or(request.deadline);
             }
         });
     }

@@ -13,6 +13,7 @@ use crate::{
     operation::{
         gate::Permit,
         model::{Operation, Step},
+        repair_action::RepairAction,
         repairs::AT_DEADLINE,
         restarts::BY_PROVIDER,
     },
@@ -84,6 +85,15 @@ pub(crate) fn queue(
         deadline_ms: now.plus_ms(takes_ms).as_ms(),
     };
     queue_command::apply(command, state, context).map(|_| id)
+}
+
+/// Returns how long a repair of Navarch's may take once it has begun. Operators set their own limits.
+pub(crate) fn time_limit_ms(command: &NodeCommand) -> Option<u64> {
+    Some(match command.repair().filter(|_| command.actor.starts_with("controller:"))? {
+        RepairAction::Reboot if !command.is_by_provider() => LONG_STEP_MS,
+        RepairAction::ResetGpu | RepairAction::Reboot => SHORT_STEP_MS,
+        _ => command.deadline.as_ms().saturating_sub(command.issued_at.as_ms()),
+    })
 }
 
 /// Returns how long the node's work may still run, or `None` if its drain has no deadline.

@@ -25,6 +25,7 @@ use crate::{
         model::Instance,
         state::InstanceState,
     },
+    machine::apply::acts,
     node::{apply::commands, model::Node},
     operation::{
         gate::Permit,
@@ -88,7 +89,12 @@ pub(crate) fn advance(
         Change::Confirm | Change::Refuse | Change::Postpone if operation.hand_over.is_some() => {
             hand_overs::record_response(proposal, state, context, &node)?;
         }
-        Change::Confirm if operation.command.is_some() => {
+        Change::Confirm if let Some(id) = &operation.command => {
+            if let Some(command) =
+                state.command(id.as_str()).filter(|one| one.state.is_open()).cloned()
+            {
+                acts::accept(state, &command);
+            }
             edit_operation(state, node.id.as_str(), |operation| operation.is_confirmed = true);
         }
         change => {

@@ -33,7 +33,7 @@ use crate::{
 named_enum! {
     /// A safety rule that can block a step of an operation, such as a drain or a reboot.
     GateRule {
-        /// The fleet awaits review after a restore, or another replica group has taken it over.
+        /// The fleet or the node awaits review after a restore, or another group has taken the fleet over.
         Suspended = "suspended",
         /// The mode of the node's pool or provider does not allow the step.
         Observe = "observe",

@@ -96,7 +96,15 @@ impl Request<'_> {
     fn suspended(&self) -> Option<Objection> {
         let reason = "the fleet was restored from a snapshot and is paused in adopt mode";
         let reason = self.fleet.superseded().or(self.fleet.adoption().map(|_| reason.to_owned()));
-        reason.filter(|_| !self.is_urgent_drain()).map(|reason| (reason, None))
+        let rests_on_record = matches!(
+            self.cause(),
+            Cause::Fault | Cause::Planned | Cause::Check | Cause::Preflight | Cause::NotJoined
+        );
+        let unconfirmed = (rests_on_record && self.node.is_unconfirmed()).then(|| {
+            "the node's agent has not reported since the fleet was restored from a snapshot"
+                .to_owned()
+        });
+        reason.or(unconfirmed).filter(|_| !self.is_urgent_drain()).map(|reason| (reason, None))
     }
 
     fn observe(&self) -> Option<Objection> {

@@ -46,7 +46,7 @@ impl Usage {
         let (spec, counts) = (fleet.pool_spec(name), fleet.pool_counts(name));
         let is_member =
             |node: &Node| node.pool.as_ref() == Some(&pool.name) && !fleet.is_leaving(node);
-        let standalone = if let Some(members) = fleet.member_count(name) {
+        let standalone = if let Some(members) = fleet.present_members(name) {
             members as usize
         } else if counts.records() as usize >= fleet.node_count_in_pool(name) {
             0
@@ -62,7 +62,19 @@ impl Usage {
         let missing = counts.provisioning
             + counts.pending_registration
             + target.saturating_sub(counts.size());
-        let going = counts.terminating + counts.failed_with_machine;
+        // A job can delay a termination for weeks, in which its replacement serves.
+        let pending = [InstanceState::Terminating, InstanceState::Failed].into_iter();
+        let delayed = pending
+            .filter(|_| fleet.records_machines())
+            .flat_map(|one| fleet.instances_in_state(one))
+            .filter(|one| {
+                one.pool == pool.name
+                    && fleet
+                        .node_of_instance(one.id.as_str())
+                        .is_some_and(|node| node.delays_termination())
+            });
+        let delayed = u32::try_from(delayed.count()).unwrap_or(u32::MAX);
+        let going = (counts.terminating + counts.failed_with_machine).saturating_sub(delayed);
         let planned = || fleet.members_in_progress(Some(&pool.name));
         let out = (missing.saturating_sub(counts.being_replaced).max(going) as usize)
             .saturating_sub(planned().filter(|(id, _)| fleet.has_left(id)).count());

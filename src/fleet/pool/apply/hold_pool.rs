@@ -1,10 +1,14 @@
+use std::sync::Arc;
+
 use navarch_proto::fleet::{Accepted, HoldPool};
 
 use super::pool_holds::{Hold, record_hold};
 use crate::{
     event::{Context, EventKind},
+    limits::MAX_ID_BYTES,
     outcome::Refusal,
     state::FleetState,
+    text::stored,
 };
 
 const HOLD: Hold = Hold {
@@ -20,5 +24,9 @@ pub(crate) fn apply(
     state: &mut FleetState,
     context: &mut Context<'_>,
 ) -> Result<Accepted, Refusal> {
-    record_hold(&HOLD, &proposal.pool, &proposal.reason, state, context)
+    let accepted = record_hold(&HOLD, &proposal.pool, &proposal.reason, state, context)?;
+    if let Some(pool) = state.pools.get_mut(proposal.pool.as_str()) {
+        Arc::make_mut(pool).held_kind = stored(&proposal.kind, MAX_ID_BYTES);
+    }
+    Ok(accepted)
 }

@@ -64,6 +64,7 @@ impl Node {
     pub fn is_overdue(&self, seen: &Observed, now: LogTime) -> bool {
         let deadline = self.operator_hold().and_then(|hold| hold.drain?.deadline);
         seen.occupancy != Occupancy::Free
+            && !self.is_unconfirmed()
             && seen.has_had_grace(now)
             && deadline.is_some_and(|at| at <= now)
     }

@@ -25,6 +25,13 @@ impl DrainRequest {
         self.deadline.filter(|_| self.suspended_at.is_none())
     }
 
+    /// Returns a suspended countdown of `limit_ms`, or of the time that is left if that is longer.
+    pub(crate) fn restarted(self, limit_ms: u64, now: LogTime) -> Self {
+        let Some(deadline) = self.deadline else { return self };
+        let left_ms = deadline.as_ms().saturating_sub(self.suspended_at.unwrap_or(now).as_ms());
+        Self { deadline: Some(now.plus_ms(left_ms.max(limit_ms))), suspended_at: Some(now) }
+    }
+
     /// Starts, suspends or resumes the countdown. `limit_ms` is `None` while it must not run.
     pub fn counted(self, limit_ms: Option<u64>, now: LogTime) -> Self {
         match (self.deadline, self.suspended_at, limit_ms) {
@@ -90,6 +97,6 @@ impl Node {
     #[doc(hidden)]
     pub fn operator_deadline(&self) -> Option<LogTime> {
         self.scheduling_state.unfinished_drain()?;
-        self.operator_hold()?.drain?.deadline
+        self.operator_hold().filter(|_| !self.is_unconfirmed())?.drain?.deadline
     }
 }

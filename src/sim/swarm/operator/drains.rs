@@ -57,8 +57,9 @@ impl Context<'_> {
         let seen = self.plane.finish(self.plane.api().get_occupancy(request)).ok()?.nodes.pop()?;
         let is_free = shown.drained && seen.state == "free";
         let drain = self.world.machines[number].hold.as_mut()?.drain.as_mut()?;
+        let deadline = drain.deadline;
         if is_free {
-            (drain.succeeded_at, drain.deadline) = (now, None);
+            (drain.succeeded_at, drain.deadline) = (now, deadline.filter(|_| drain.terminates));
         }
         if drain.terminates && (is_free || seen.overdue) {
             let request = TerminateInstanceRequest {
@@ -66,6 +67,7 @@ impl Context<'_> {
                 reason: REASON.to_owned(),
                 after_deadline: !is_free,
                 force: false,
+                deadline_ms: deadline.map_or(0, |at| at.saturating_sub(now).max(1)),
             };
             let is_accepted = self.accepts(self.plane.api().terminate_instance(request));
             self.world.machines[number].is_given_up = is_accepted;

@@ -396,18 +396,21 @@ impl Context<'_> {
                 && backup.fleet.node(&machine.id).is_none_or(|node| !node.wants_attention());
             let node = backup.fleet.node(&machine.id);
             let has_rebooted = node.is_some_and(|node| node.boot_id() != machine.boots.to_string());
-            // "Later faults, such as XIDs, are lost", and so are their hand-overs.
+            // No agent knows of a hand-over.
             let is_hand_over_forgotten =
                 machine.is_with_owner() && node.is_none_or(|node| node.hand_over().is_none());
-            machine.has_stale_record |= is_cordon_forgotten
-                || is_hand_over_forgotten
-                || has_rebooted
-                || affected.contains(&machine.number);
+
+            let has_memo = !machine.memo.0.is_empty() && backup.fleet.records_machines();
+            let is_outdated =
+                is_cordon_forgotten || has_rebooted || affected.contains(&machine.number);
+            machine.has_stale_record |= is_hand_over_forgotten || (is_outdated && !has_memo);
             // No orphans remain after a restore, because Navarch adopts every machine that has the
             // cluster's label.
             machine.is_orphan = false;
             machine.has_news = true;
-            machine.override_findings();
+            if !has_memo {
+                machine.override_findings();
+            }
         }
         self.plans.push((self.world.now + 3 * MINUTE, Plan::EndAdoption));
         Ok(())

@@ -111,10 +111,14 @@ impl Oracle {
         let has_job = || machine.job.is_some_and(|job| self.is_witnessed(machine, job, world));
         Some(match state {
             NodeState::Terminated if machine.terminated_at.is_none() => "exists",
-            NodeState::Lost | NodeState::Silent if is_alive => "sends heartbeats",
+            NodeState::Lost | NodeState::Silent | NodeState::Unconfirmed if is_alive => {
+                "sends heartbeats"
+            }
             NodeState::Unhealthy if is_flawless(machine) => "never had a fault",
             NodeState::Drained if has_job() => "runs a job",
             _ if is_usable && !is_alive => "sends no heartbeats",
+            // Only its agent can tell a restored fleet of a fault.
+            _ if fleet.node(&machine.id).is_some_and(|node| node.is_unconfirmed()) => return None,
             _ if state != NodeState::Unhealthy && has_reported_fault(machine) => "has a fault",
             // Cordons reach the workload system only while it responds.
             _ if machine.has_stale_record || !is_alive || self.is_impaired(world) => return None,

@@ -56,6 +56,8 @@ pub enum Invariant {
     /// A pause, an open breaker, the disruption budget and the pool's settings stop repairs and
     /// replacements.
     SafeguardsApply,
+    /// A breaker that failures have opened closes once the machines work again.
+    BreakersClose,
     /// A machine is repaired or terminated only for a reason that actually applies.
     DisruptionsHaveReasons,
     /// A scale-down removes the machines that its dry run named, unless something has changed.

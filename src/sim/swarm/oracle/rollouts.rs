@@ -49,9 +49,11 @@ impl Oracle {
             let before = self.availability.remove(&pool).unwrap_or_default();
             let now = availability(world, fleet, pool, before.size);
             let new = now.out.difference(&before.out).filter(|one| !before.reserved.contains(*one));
-            // A machine that does not respond to its scheduler is out of service already.
-            let was_serving =
-                |one: &Machine| !world.has_scheduler() || world.now < one.reachable_at + LOST;
+            // A machine that is gone, or does not respond to its scheduler, is out of service already.
+            let was_serving = |one: &Machine| {
+                one.terminated_at.is_none()
+                    && (!world.has_scheduler() || world.now < one.reachable_at + LOST)
+            };
             let new = new.map(|one| &world.machines[*one]);
             let taken = new.filter(|one| is_in_turn(one, fleet) && was_serving(one)).count();
             // Nodes whose scale-down has just started are not counted, because they may have been

@@ -1,7 +1,7 @@
 //! The invariants about states that must not occur, or must not persist.
 
 use navarch_analysis::{Problem, ProblemKind};
-use navarch_fleet::{FleetState, RolloutState, Step};
+use navarch_fleet::{FleetState, LogTime, RolloutState, Step};
 use navarch_proto::api::NodeStatus;
 
 use super::{
@@ -66,6 +66,7 @@ impl Oracle {
                 lasting.extend(is_unused(machine, world, fleet));
                 lasting.extend(is_kept_idle(machine, world, fleet));
             }
+            lasting.extend(is_needlessly_open(world, fleet));
             for machine in &world.machines {
                 lasting.extend(super::external::leftover(machine, world, fleet));
             }
@@ -137,6 +138,27 @@ fn patience(invariant: Invariant) -> u64 {
 fn is_left_to_owner(machine: &Machine, fleet: &FleetState) -> bool {
     let operation = fleet.node(&machine.id).and_then(|node| node.operation());
     operation.is_some_and(|one| one.goal == Step::HandOver && one.step() != Some(Step::Drain))
+}
+
+/// Finds a breaker that is open although at most one machine is in trouble. While it is, the other
+/// invariants expect nothing of its pools.
+fn is_needlessly_open(world: &World, fleet: &FleetState) -> Option<Finding> {
+    let now = LogTime::from_ms(world.now);
+    let (key, _) =
+        fleet.breakers().find(|(_, one)| one.is_open(now) && one.force(now).is_none())?;
+    let is_troubled = |one: &&Machine| match one.terminated_at {
+        Some(_) => fleet.node(&one.id).is_some_and(|node| !node.is_gone()),
+        None => {
+            !one.is_sound(world.now)
+                || one.is_fixed_unseen
+                || one.has_stale_record
+                || one.defect.is_some()
+                || one.disk_full_until > world.now
+        }
+    };
+    let message = || format!("the breaker of {key} has been open although the machines work");
+    (world.machines.iter().filter(is_troubled).count() <= 1)
+        .then(|| (Invariant::BreakersClose, message()))
 }
 
 fn quarantined(world: &World, fleet: &FleetState) -> impl Iterator<Item = Finding> {

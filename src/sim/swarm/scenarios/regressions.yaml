@@ -1,6 +1,6 @@
 # Scenarios that once failed, because of a bug in Navarch or in the oracle.
 seed: 8
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, blind_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 25, nodes: 25, max_nodes: 26, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -35,7 +35,7 @@ events: [
   ]
 ---
 seed: 41
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 10, nodes: 10, max_nodes: 10, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -61,7 +61,7 @@ events: [
   ]
 ---
 seed: 57
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 9, spares: 2, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -78,7 +78,7 @@ events: [
   ]
 ---
 seed: 64
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 1, nodes: 3, max_nodes: 4, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 2, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: misspelled, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -102,7 +102,7 @@ events: [
   ]
 ---
 seed: 119
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 2, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [reboot], preflight: misspelled, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 5400}, {min_nodes: 2, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -128,7 +128,7 @@ events: [
   ]
 ---
 seed: 253
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, job_gap: 600, pools: [{min_nodes: 2, nodes: 4, max_nodes: 8, spares: 2, auto_replace: false, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 4, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}]}
 events: [
@@ -164,7 +164,7 @@ events: [
   ]
 ---
 seed: 492
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 3600, pools: [{min_nodes: 7, nodes: 7, max_nodes: 8, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -193,7 +193,7 @@ events: [
   ]
 ---
 seed: 565
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 2, nodes: 5, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: demand, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -231,7 +231,7 @@ events: [
   ]
 ---
 seed: 765
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, blind_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 3, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: 600}]}
 events: [
@@ -252,7 +252,7 @@ events: [
   ]
 ---
 seed: 1147
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 1, nodes: 6, max_nodes: 8, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -271,7 +271,7 @@ events: [
   ]
 ---
 seed: 1327
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 4, nodes: 7, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -300,7 +300,7 @@ events: [
   ]
 ---
 seed: 1338
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: true, agent_repairs: true, job_gap: 60, pools: [{min_nodes: 1, nodes: 9, max_nodes: 10, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: scheduled, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -323,7 +323,7 @@ events: [
   ]
 ---
 seed: 1356
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 1, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 5, max_nodes: 5, spares: 0, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: true, drain_deadline: 600}]}
 events: [
@@ -349,7 +349,7 @@ events: [
   ]
 ---
 seed: 1397
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 1, nodes: 7, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}]}
 events: [
@@ -379,7 +379,7 @@ events: [
   ]
 ---
 seed: 1564
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 3, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 4, nodes: 4, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}]}
 events: [
@@ -412,7 +412,7 @@ events: [
   ]
 ---
 seed: 1576
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, job_gap: 3600, pools: [{min_nodes: 8, nodes: 8, max_nodes: 10, spares: 1, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -438,7 +438,7 @@ events: [
   ]
 ---
 seed: 1658
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: true, agent_repairs: true, job_gap: 3600, pools: [{min_nodes: 7, nodes: 7, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -468,7 +468,7 @@ events: [
   ]
 ---
 seed: 1927
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 11, nodes: 21, max_nodes: 23, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: misspelled, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -497,7 +497,7 @@ events: [
   ]
 ---
 seed: 1964
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: false, job_gap: 60, pools: [{min_nodes: 2, nodes: 3, max_nodes: 4, spares: 0, auto_replace: true, repairs: [reboot, repair-host], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 5, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -528,7 +528,7 @@ events: [
   ]
 ---
 seed: 2012
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: false, job_gap: 3600, pools: [{min_nodes: 3, nodes: 3, max_nodes: 5, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}, {min_nodes: 2, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: true, drain_deadline: null}]}
 events: [
@@ -559,7 +559,7 @@ events: [
   ]
 ---
 seed: 2038
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 2, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [repair-host], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 1, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}]}
 events: [
@@ -582,7 +582,7 @@ events: [
   ]
 ---
 seed: 2106
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 1, nodes: 13, max_nodes: 13, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 4, nodes: 8, max_nodes: 10, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: burn-in, reserved: true, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}]}
 events: [
@@ -611,7 +611,7 @@ events: [
   ]
 ---
 seed: 2121
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 4, nodes: 4, max_nodes: 4, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}, {min_nodes: 4, nodes: 4, max_nodes: 4, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: 5400}]}
 events: [
@@ -627,7 +627,7 @@ events: [
   ]
 ---
 seed: 2273
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 60, pools: [{min_nodes: 2, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 5, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}]}
 events: [
@@ -639,7 +639,7 @@ events: [
   ]
 ---
 seed: 2387
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, job_gap: 3600, pools: [{min_nodes: 3, nodes: 5, max_nodes: 5, spares: 0, auto_replace: true, repairs: [], preflight: misspelled, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -671,7 +671,7 @@ events: [
   ]
 ---
 seed: 2663
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: true, agent_repairs: true, job_gap: 60, pools: [{min_nodes: 7, nodes: 7, max_nodes: 8, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -696,7 +696,7 @@ events: [
   ]
 ---
 seed: 3025
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: scheduled, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 3, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}]}
 events: [
@@ -713,7 +713,7 @@ events: [
   ]
 ---
 seed: 3453
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 1, nodes: 4, max_nodes: 6, spares: 0, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 3, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: scheduled, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -739,7 +739,7 @@ events: [
   ]
 ---
 seed: 3492
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 5, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 3, nodes: 3, max_nodes: 4, spares: 0, auto_replace: false, repairs: [reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}]}
 events: [
@@ -778,7 +778,7 @@ events: [
   ]
 ---
 seed: 3515
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 4, nodes: 8, max_nodes: 9, spares: 0, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -793,7 +793,7 @@ events: [
   ]
 ---
 seed: 3519
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 2, nodes: 3, max_nodes: 4, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -842,7 +842,7 @@ events: [
   ]
 ---
 seed: 3921
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}]}
 events: [
@@ -857,7 +857,7 @@ events: [
   ]
 ---
 seed: 3930
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 3, nodes: 6, max_nodes: 6, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 2, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -875,7 +875,7 @@ events: [
   ]
 ---
 seed: 4067
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 15, nodes: 15, max_nodes: 15, spares: 0, auto_replace: false, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: 5400}]}
 events: [
@@ -909,7 +909,7 @@ events: [
   ]
 ---
 seed: 4197
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 1, nodes: 7, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}]}
 events: [
@@ -944,7 +944,7 @@ events: [
   ]
 ---
 seed: 4221
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: false, blind_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 16, nodes: 16, max_nodes: 18, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 3, max_nodes: 6, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -977,7 +977,7 @@ events: [
   ]
 ---
 seed: 4334
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 3600, pools: [{min_nodes: 7, nodes: 14, max_nodes: 18, spares: 2, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 4, nodes: 4, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}]}
 events: [
@@ -1004,7 +1004,7 @@ events: [
   ]
 ---
 seed: 4337
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 10, nodes: 10, max_nodes: 12, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 4, nodes: 7, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}]}
 events: [
@@ -1036,7 +1036,7 @@ events: [
   ]
 ---
 seed: 4346
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 31, nodes: 31, max_nodes: 33, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -1061,7 +1061,7 @@ events: [
   ]
 ---
 seed: 4424
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: scheduled, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -1079,7 +1079,7 @@ events: [
   ]
 ---
 seed: 4452
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 5, nodes: 5, max_nodes: 7, spares: 1, auto_replace: true, repairs: [reboot], preflight: misspelled, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 3, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}]}
 events: [
@@ -1110,7 +1110,7 @@ events: [
   ]
 ---
 seed: 4585
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 8, nodes: 16, max_nodes: 17, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -1151,7 +1151,7 @@ events: [
   ]
 ---
 seed: 4830
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 1, nodes: 10, max_nodes: 12, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: reactive, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}]}
 events: [
@@ -1174,7 +1174,7 @@ events: [
   ]
 ---
 seed: 187
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 3600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 8, spares: 2, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 4, max_nodes: 7, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -1210,7 +1210,7 @@ events: [
   ]
 ---
 seed: 1531
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 3600, pools: [{min_nodes: 0, nodes: 5, max_nodes: 8, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}, {min_nodes: 1, nodes: 4, max_nodes: 5, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -1228,7 +1228,7 @@ events: [
   ]
 ---
 seed: 1881
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 3600, pools: [{min_nodes: 0, nodes: 10, max_nodes: 10, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: true, autoscaling: demand, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 25, zones: [0, 5, 30], falls_back: true}}
 events: [
@@ -1259,7 +1259,7 @@ events: [
   ]
 ---
 seed: 2126
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, job_gap: 60, pools: [{min_nodes: 1, nodes: 8, max_nodes: 10, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], rack_size: 8}
 events: [
@@ -1286,7 +1286,7 @@ events: [
   ]
 ---
 seed: 2770
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 0, nodes: 4, max_nodes: 8, spares: 2, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 4, max_nodes: 8, spares: 2, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}]}
 events: [
@@ -1322,7 +1322,7 @@ events: [
   ]
 ---
 seed: 2981
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 3, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 25, zones: [0, 2, 3], falls_back: true}, rack_size: 4}
 events: [
@@ -1338,7 +1338,7 @@ events: [
   ]
 ---
 seed: 3554
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: false, blind_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 1, nodes: 9, max_nodes: 10, spares: 0, auto_replace: false, repairs: [reboot, repair-host], preflight: null, reserved: true, autoscaling: demand, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}], rack_size: 5}
 events: [
@@ -1389,7 +1389,7 @@ events: [
   ]
 ---
 seed: 3588
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 1, nodes: 32, max_nodes: 36, spares: 2, auto_replace: true, repairs: [repair-host], preflight: null, reserved: true, autoscaling: scheduled, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -1411,7 +1411,7 @@ events: [
   ]
 ---
 seed: 4674
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 2, nodes: 12, max_nodes: 14, spares: 0, auto_replace: false, repairs: [reboot], preflight: misspelled, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 12, max_nodes: 14, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}]}
 events: [
@@ -1444,7 +1444,7 @@ events: [
   ]
 ---
 seed: 5302
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: false, agent_repairs: false, blind_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 1, nodes: 9, max_nodes: 11, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 7, nodes: 14, max_nodes: 16, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -1457,7 +1457,7 @@ events: [
   ]
 ---
 seed: 5718
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 1, nodes: 6, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: 600}]}
 events: [
@@ -1469,7 +1469,7 @@ events: [
   ]
 ---
 seed: 6083
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 1, nodes: 19, max_nodes: 21, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}], rack_size: 8}
 events: [
@@ -1485,7 +1485,7 @@ events: [
   ]
 ---
 seed: 6725
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 1, nodes: 7, max_nodes: 11, spares: 2, auto_replace: true, repairs: [repair-host], preflight: burn-in, reserved: true, autoscaling: null, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: 600}], site: {boot_minutes: 5, zones: [0, 4, 27], falls_back: true}, rack_size: 5}
 events: [
@@ -1504,7 +1504,7 @@ events: [
   ]
 ---
 seed: 6771
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 7, spares: 1, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: true, drain_deadline: 5400}, {min_nodes: 1, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -1528,7 +1528,7 @@ events: [
   ]
 ---
 seed: 7200
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 1, nodes: 7, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -1555,7 +1555,7 @@ events: [
   ]
 ---
 seed: 7390
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 3600, pools: [{min_nodes: 2, nodes: 23, max_nodes: 23, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -1587,7 +1587,7 @@ events: [
   ]
 ---
 seed: 7707
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, job_gap: 60, pools: [{min_nodes: 2, nodes: 4, max_nodes: 4, spares: 0, auto_replace: false, repairs: [reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 9, nodes: 9, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: misspelled, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -1617,7 +1617,7 @@ events: [
   ]
 ---
 seed: 7808
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, blind_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 1, nodes: 6, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
 events: [
@@ -1649,7 +1649,7 @@ events: [
   ]
 ---
 seed: 7981
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 60, pools: [{min_nodes: 1, nodes: 6, max_nodes: 8, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: 600}], site: {boot_minutes: 16, zones: [0, 3, 3], falls_back: false}}
 events: [
@@ -1666,7 +1666,7 @@ events: [
   ]
 ---
 seed: 8271
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, job_gap: 600, pools: [{min_nodes: 3, nodes: 5, max_nodes: 7, spares: 2, auto_replace: true, repairs: [], preflight: misspelled, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}]}
 events: [
@@ -1689,7 +1689,7 @@ events: [
   ]
 ---
 seed: 8687
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 5, nodes: 10, max_nodes: 12, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], rack_size: 5}
 events: [
@@ -1713,7 +1713,7 @@ events: [
   ]
 ---
 seed: 8847
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 2, nodes: 3, max_nodes: 5, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -1742,7 +1742,7 @@ events: [
   ]
 ---
 seed: 8909
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 2, nodes: 5, max_nodes: 6, spares: 1, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 0, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: true, autoscaling: demand, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 600}], site: {boot_minutes: 25, zones: [2, 5, 5], falls_back: false}, rack_size: 5}
 events: [
@@ -1780,7 +1780,7 @@ events: [
   ]
 ---
 seed: 9202
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 60, pools: [{min_nodes: 2, nodes: 3, max_nodes: 4, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 2, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -1805,7 +1805,7 @@ events: [
   ]
 ---
 seed: 9406
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 0, nodes: 3, max_nodes: 4, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 4, max_nodes: 5, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -1836,7 +1836,7 @@ events: [
   ]
 ---
 seed: 9616
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 60, pools: [{min_nodes: 1, nodes: 10, max_nodes: 12, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -1872,7 +1872,7 @@ events: [
   ]
 ---
 seed: 89
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 8, nodes: 8, max_nodes: 10, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 25, zones: [2, 4, 4], falls_back: false}, rack_size: 4}
 events: [
@@ -1881,7 +1881,7 @@ events: [
   ]
 ---
 seed: 225
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: false, blind_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 15, nodes: 15, max_nodes: 16, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}, {min_nodes: 1, nodes: 16, max_nodes: 18, spares: 0, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 25, zones: [2, 16, 16], falls_back: false}}
 events: [
@@ -1890,7 +1890,7 @@ events: [
   ]
 ---
 seed: 513
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, job_gap: 60, pools: [{min_nodes: 5, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 1, nodes: 3, max_nodes: 3, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 25, zones: [0, 4, 4], falls_back: true}}
 events: [
@@ -1901,7 +1901,7 @@ events: [
   ]
 ---
 seed: 707
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 3600, pools: [{min_nodes: 1, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}, {min_nodes: 1, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
 events: [
@@ -1913,7 +1913,7 @@ events: [
   ]
 ---
 seed: 747
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 2, nodes: 10, max_nodes: 12, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -1924,7 +1924,7 @@ events: [
   ]
 ---
 seed: 1104
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 2, nodes: 5, max_nodes: 6, spares: 1, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 2, nodes: 5, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: 5400}]}
 events: [
@@ -1937,7 +1937,7 @@ events: [
   ]
 ---
 seed: 1236
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 60, pools: [{min_nodes: 4, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 5, max_nodes: 7, spares: 0, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -1953,7 +1953,7 @@ events: [
   ]
 ---
 seed: 2707
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 1, nodes: 10, max_nodes: 14, spares: 2, auto_replace: true, repairs: [reboot, repair-host], preflight: burn-in, reserved: true, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -1965,7 +1965,7 @@ events: [
   ]
 ---
 seed: 2858
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, job_gap: 60, pools: [{min_nodes: 4, nodes: 8, max_nodes: 10, spares: 0, auto_replace: false, repairs: [repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
 events: [
@@ -1979,7 +1979,7 @@ events: [
   ]
 ---
 seed: 4092
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: false, job_gap: 3600, pools: [{min_nodes: 1, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}]}
 events: [
@@ -1989,7 +1989,7 @@ events: [
   ]
 ---
 seed: 4196
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, job_gap: 60, pools: [{min_nodes: 6, nodes: 6, max_nodes: 6, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}], rack_size: 4}
 events: [
@@ -1998,7 +1998,7 @@ events: [
   ]
 ---
 seed: 4526
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 3, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: true, drain_deadline: null}], rack_size: 8}
 events: [
@@ -2008,7 +2008,7 @@ events: [
   ]
 ---
 seed: 11
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: false, blind_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 3, nodes: 6, max_nodes: 8, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
 events: [
@@ -2018,7 +2018,7 @@ events: [
   ]
 ---
 seed: 17
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 3, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: reactive, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 5, max_nodes: 9, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [0, 6, 36], falls_back: false}, rack_size: 4}
 events: [
@@ -2026,7 +2026,7 @@ events: [
   ]
 ---
 seed: 24
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 8, nodes: 8, max_nodes: 12, spares: 2, auto_replace: true, repairs: [repair-host], preflight: burn-in, reserved: true, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -2041,7 +2041,7 @@ events: [
   ]
 ---
 seed: 32
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: false, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 14, nodes: 27, max_nodes: 31, spares: 2, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], rack_size: 8}
 events: [
@@ -2049,14 +2049,14 @@ events: [
   ]
 ---
 seed: 42
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, job_gap: 3600, pools: [{min_nodes: 3, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 5, max_nodes: 7, spares: 2, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
   ]
 ---
 seed: 43
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: true, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 1, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 1, nodes: 5, max_nodes: 6, spares: 0, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -2064,7 +2064,7 @@ events: [
   ]
 ---
 seed: 58
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 3600, pools: [{min_nodes: 5, nodes: 5, max_nodes: 7, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: scheduled, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -2072,7 +2072,7 @@ events: [
   ]
 ---
 seed: 7
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 1, nodes: 8, max_nodes: 11, spares: 2, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: true, drain_deadline: 600}]}
 events: [
@@ -2080,7 +2080,7 @@ events: [
   ]
 ---
 seed: 194
-level: 4
+level: 5
 duration: 7500
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 1, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], reserved: false, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 300, external: {mode: repair, replace: label, selects: false}}]}
 events: [
@@ -2089,7 +2089,7 @@ events: [
   ]
 ---
 seed: 124
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 1, nodes: 4, max_nodes: 7, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 4, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: true, drain_deadline: 600}], site: {boot_minutes: 5, zones: [2, 0], falls_back: false}}
 events: [
@@ -2098,7 +2098,7 @@ events: [
   ]
 ---
 seed: 431
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 5, nodes: 9, max_nodes: 11, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
 events: [
@@ -2106,7 +2106,7 @@ events: [
   ]
 ---
 seed: 463
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, job_gap: 3600, pools: [{min_nodes: 8, nodes: 8, max_nodes: 10, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: cordon, replace: manual, selects: false}}, {min_nodes: 4, nodes: 4, max_nodes: 4, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: manual, selects: false}}]}
 events: [
@@ -2115,7 +2115,7 @@ events: [
   ]
 ---
 seed: 246
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 4, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: observe, replace: karpenter, selects: false}}, {min_nodes: 1, nodes: 16, max_nodes: 17, spares: 0, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -2125,7 +2125,7 @@ events: [
   ]
 ---
 seed: 586
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 3600, pools: [{min_nodes: 0, nodes: 9, max_nodes: 11, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}], site: {boot_minutes: 5, zones: [1, 2], falls_back: false}}
 events: [
@@ -2139,7 +2139,7 @@ events: [
   ]
 ---
 seed: 1099
-level: 4
+level: 5
 duration: 36000
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: false, agent_repairs: true, job_gap: 60, pools: [{min_nodes: 1, nodes: 8, max_nodes: 10, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: manual, selects: false}}]}
 events: [
@@ -2148,7 +2148,7 @@ events: [
   ]
 ---
 seed: 1293
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 4, nodes: 7, max_nodes: 11, spares: 2, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: true, drain_deadline: 600}]}
 events: [
@@ -2156,7 +2156,7 @@ events: [
   ]
 ---
 seed: 1488
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 1, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: misspelled, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 5, max_nodes: 5, spares: 0, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [1, 12], falls_back: false}}
 events: [
@@ -2166,7 +2166,7 @@ events: [
   ]
 ---
 seed: 95228313
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 0, nodes: 5, max_nodes: 7, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 25, zones: [0, 2, 3], falls_back: false}}
 events: [
@@ -2176,7 +2176,7 @@ events: [
   ]
 ---
 seed: 95228368
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 9, nodes: 9, max_nodes: 10, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -2188,7 +2188,7 @@ events: [
   ]
 ---
 seed: 1917
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 0, nodes: 7, max_nodes: 9, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 2, zones: [2, 12], falls_back: false, single_zone: true}}
 events: [
@@ -2208,7 +2208,7 @@ events: [
   ]
 ---
 seed: 6915522
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: false, job_gap: 600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 8, spares: 1, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 2, nodes: 13, max_nodes: 13, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -2219,7 +2219,7 @@ events: [
   ]
 ---
 seed: 6915582
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 3600, pools: [{min_nodes: 0, nodes: 11, max_nodes: 13, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 16, zones: [2, 0], falls_back: false, single_zone: true}}
 events: [
@@ -2231,7 +2231,7 @@ events: [
   ]
 ---
 seed: 6915825
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 16, nodes: 31, max_nodes: 33, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -2240,7 +2240,7 @@ events: [
   ]
 ---
 seed: 81313919
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 2, nodes: 3, max_nodes: 7, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 5, nodes: 5, max_nodes: 8, spares: 1, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
 events: [
@@ -2250,7 +2250,7 @@ events: [
   ]
 ---
 seed: 81313998
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 5, max_nodes: 7, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}]}
 events: [
@@ -2260,7 +2260,7 @@ events: [
   ]
 ---
 seed: 0
-level: 4
+level: 5
 duration: 5715
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 0, scripted_jobs: true, pools: [{min_nodes: 0, nodes: 1, max_nodes: 2, spares: 0, auto_replace: true, repairs: [reboot], reserved: false, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}]}
 events: [
@@ -2270,7 +2270,7 @@ events: [
   ]
 ---
 seed: 64837831
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 60, pools: [{min_nodes: 1, nodes: 7, max_nodes: 11, spares: 2, auto_replace: true, repairs: [repair-host], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 7, max_nodes: 9, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -2282,7 +2282,7 @@ events: [
   ]
 ---
 seed: 129601821
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 3, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: reactive, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -2291,7 +2291,7 @@ events: [
   ]
 ---
 seed: 129601803
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, job_gap: 60, pools: [{min_nodes: 5, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: manual, selects: false}}, {min_nodes: 4, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}]}
 events: [
@@ -2301,7 +2301,7 @@ events: [
   ]
 ---
 seed: 129602089
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: false, blind_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 1, nodes: 10, max_nodes: 11, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: manual, selects: false}}, {min_nodes: 2, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot, repair-host], preflight: burn-in, reserved: true, autoscaling: reactive, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}], site: {boot_minutes: 5, zones: [0, 7, 42], falls_back: true}}
 events: [
@@ -2310,7 +2310,7 @@ events: [
   ]
 ---
 seed: 129602143
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 4, nodes: 7, max_nodes: 9, spares: 0, auto_replace: false, repairs: [], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}]}
 events: [
@@ -2321,7 +2321,7 @@ events: [
   ]
 ---
 seed: 200261
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: false, agent_repairs: true, job_gap: 60, pools: [{min_nodes: 2, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}, {min_nodes: 2, nodes: 5, max_nodes: 9, spares: 2, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 25, zones: [2, 5, 33], falls_back: false}, rack_size: 5}
 events: [
@@ -2331,7 +2331,7 @@ events: [
   ]
 ---
 seed: 200412
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 60, pools: [{min_nodes: 10, nodes: 10, max_nodes: 13, spares: 1, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -2340,7 +2340,7 @@ events: [
   ]
 ---
 seed: 200423
-level: 4
+level: 5
 duration: 57600
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 0, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}], site: {boot_minutes: 2, zones: [2, 2], falls_back: false}, rack_size: 5}
 events: [
@@ -2354,7 +2354,7 @@ events: [
   ]
 ---
 seed: 200796
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 1, nodes: 10, max_nodes: 11, spares: 0, auto_replace: true, repairs: [reboot, repair-host], preflight: burn-in, reserved: false, autoscaling: scheduled, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -2364,7 +2364,7 @@ events: [
   ]
 ---
 seed: 200933
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 4, nodes: 8, max_nodes: 10, spares: 2, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null, external: {mode: cordon, replace: manual, selects: false}}, {min_nodes: 8, nodes: 8, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}], site: {boot_minutes: 25, zones: [0, 9, 9], falls_back: true}, rack_size: 8}
 events: [
@@ -2373,7 +2373,7 @@ events: [
   ]
 ---
 seed: 201394
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 15, nodes: 15, max_nodes: 16, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: label, selects: false}}, {min_nodes: 1, nodes: 16, max_nodes: 18, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -2382,7 +2382,7 @@ events: [
   ]
 ---
 seed: 201429
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, job_gap: 60, pools: [{min_nodes: 3, nodes: 6, max_nodes: 6, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400, external: {mode: cordon, replace: label, selects: true}}], site: {boot_minutes: 16, zones: [0, 3, 3], falls_back: false}}
 events: [
@@ -2391,7 +2391,7 @@ events: [
   ]
 ---
 seed: 201444
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 0, nodes: 4, max_nodes: 6, spares: 2, auto_replace: true, repairs: [reboot, repair-host], preflight: null, reserved: true, autoscaling: demand, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 4, max_nodes: 4, spares: 0, auto_replace: false, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -2405,7 +2405,7 @@ events: [
   ]
 ---
 seed: 201463
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: false, blind_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 2, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 5, max_nodes: 7, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 600}]}
 events: [
@@ -2414,7 +2414,7 @@ events: [
   ]
 ---
 seed: 201556
-level: 4
+level: 5
 duration: 57600
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: false, agent_repairs: true, job_gap: 60, pools: [{min_nodes: 1, nodes: 3, max_nodes: 5, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 5, max_nodes: 9, spares: 2, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}], site: {boot_minutes: 5, zones: [2, 2], falls_back: false, single_zone: true}}
 events: [
@@ -2424,7 +2424,7 @@ events: [
   ]
 ---
 seed: 201563
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, job_gap: 60, pools: [{min_nodes: 1, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reboot], preflight: misspelled, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: cordon, replace: manual, selects: false}}], rack_size: 5}
 events: [
@@ -2433,7 +2433,7 @@ events: [
   ]
 ---
 seed: 201978
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, job_gap: 60, pools: [{min_nodes: 1, nodes: 7, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -2443,7 +2443,7 @@ events: [
   ]
 ---
 seed: 400181
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 2, nodes: 4, max_nodes: 4, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 2, nodes: 4, max_nodes: 6, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 16, zones: [0, 4, 24], falls_back: true}, rack_size: 4}
 events: [
@@ -2457,7 +2457,7 @@ events: [
   ]
 ---
 seed: 400192
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: false, agent_repairs: true, job_gap: 60, pools: [{min_nodes: 5, nodes: 5, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}, {min_nodes: 1, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}]}
 events: [
@@ -2466,7 +2466,7 @@ events: [
   ]
 ---
 seed: 400512
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 1, nodes: 28, max_nodes: 28, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: reactive, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -2476,7 +2476,7 @@ events: [
   ]
 ---
 seed: 202233
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: false, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 9, nodes: 9, max_nodes: 10, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: 600}]}
 events: [
@@ -2485,7 +2485,7 @@ events: [
   ]
 ---
 seed: 202293
-level: 4
+level: 5
 duration: 57600
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: true, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 0, nodes: 13, max_nodes: 15, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 0, nodes: 5, max_nodes: 7, spares: 2, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 16, zones: [3, 12], falls_back: false, single_zone: true}}
 events: [
@@ -2496,7 +2496,7 @@ events: [
   ]
 ---
 seed: 202400
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, job_gap: 3600, pools: [{min_nodes: 1, nodes: 7, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: label, selects: true}}], rack_size: 8}
 events: [
@@ -2505,7 +2505,7 @@ events: [
   ]
 ---
 seed: 202773
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 4, nodes: 4, max_nodes: 7, spares: 1, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 5400}, {min_nodes: 1, nodes: 5, max_nodes: 7, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -2515,7 +2515,7 @@ events: [
   ]
 ---
 seed: 770000729
-level: 4
+level: 5
 duration: 57600
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: false, job_gap: 3600, pools: [{min_nodes: 0, nodes: 11, max_nodes: 12, spares: 0, auto_replace: true, repairs: [], preflight: misspelled, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 16, max_nodes: 18, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 2, zones: [3, 0], falls_back: false, single_zone: true}, rack_size: 4}
 events: [
@@ -2527,7 +2527,7 @@ events: [
   ]
 ---
 seed: 770000885
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 4, nodes: 8, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 4, nodes: 7, max_nodes: 8, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
 events: [
@@ -2539,7 +2539,7 @@ events: [
   ]
 ---
 seed: 770000936
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 3600, pools: [{min_nodes: 0, nodes: 23, max_nodes: 23, spares: 0, auto_replace: true, repairs: [reboot, repair-host], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}], rack_size: 4}
 events: [
@@ -2551,7 +2551,7 @@ events: [
   ]
 ---
 seed: 770000940
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, blind_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 1, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 5, nodes: 10, max_nodes: 13, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -2561,7 +2561,7 @@ events: [
   ]
 ---
 seed: 770001355
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, blind_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 2, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 2, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -2576,7 +2576,7 @@ events: [
   ]
 ---
 seed: 770001423
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 1, nodes: 10, max_nodes: 12, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}]}
 events: [
@@ -2590,7 +2590,7 @@ events: [
   ]
 ---
 seed: 770002547
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, blind_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 1, nodes: 11, max_nodes: 13, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: label, selects: false}}], rack_size: 4}
 events: [
@@ -2600,7 +2600,7 @@ events: [
   ]
 ---
 seed: 770003021
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, blind_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 3, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 3, nodes: 3, max_nodes: 7, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: scheduled, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 16, zones: [2, 4, 24], falls_back: true}, rack_size: 5}
 events: [
@@ -2608,7 +2608,7 @@ events: [
   ]
 ---
 seed: 770003211
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 0, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: true, drain_deadline: 5400}, {min_nodes: 0, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: 5400}]}
 events: [
@@ -2622,7 +2622,7 @@ events: [
   ]
 ---
 seed: 770003365
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, job_gap: 600, pools: [{min_nodes: 9, nodes: 9, max_nodes: 10, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: scheduled, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -2630,7 +2630,7 @@ events: [
   ]
 ---
 seed: 0
-level: 4
+level: 5
 duration: 10800
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 100, job_gap: 0, scripted_jobs: true, pools: [{min_nodes: 5, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], reserved: false, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -2639,7 +2639,7 @@ events: [
 ]
 ---
 seed: 0
-level: 4
+level: 5
 duration: 46800
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: true, agent_repairs: true, job_gap: 0, scripted_jobs: true, pools: [{min_nodes: 5, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], reserved: false, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -2663,7 +2663,7 @@ events: [
 ]
 ---
 seed: 970000060
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 15, nodes: 29, max_nodes: 31, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}]}
 events: [
@@ -2677,7 +2677,7 @@ events: [
   ]
 ---
 seed: 970000393
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: true, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 0, nodes: 10, max_nodes: 12, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 6, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: burn-in, reserved: true, autoscaling: demand, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 5400}], site: {boot_minutes: 16, zones: [0, 8, 48], falls_back: false}}
 events: [
@@ -2687,7 +2687,7 @@ events: [
   ]
 ---
 seed: 970000400
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: true, cloud_restarts: true, agent_repairs: true, strict_resets: true, job_gap: 60, pools: [{min_nodes: 1, nodes: 10, max_nodes: 12, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 9, max_nodes: 11, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: true, drain_deadline: null}], rack_size: 8}
 events: [
@@ -2701,7 +2701,7 @@ events: [
   ]
 ---
 seed: 970000449
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, strict_resets: true, job_gap: 60, pools: [{min_nodes: 2, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: demand, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 3, max_nodes: 4, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: true, drain_deadline: null}], site: {boot_minutes: 5, zones: [2, 3, 4], falls_back: false}}
 events: [
@@ -2713,7 +2713,7 @@ events: [
   ]
 ---
 seed: 970000589
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, strict_resets: true, job_gap: 60, pools: [{min_nodes: 2, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: burn-in, reserved: true, autoscaling: demand, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 25, zones: [0, 2, 3], falls_back: false}, rack_size: 8}
 events: [
@@ -2730,7 +2730,7 @@ events: [
   ]
 ---
 seed: 970000819
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: false, blind_agents_percent: 100, strict_resets: true, job_gap: 60, pools: [{min_nodes: 2, nodes: 4, max_nodes: 5, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 2, nodes: 4, max_nodes: 6, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: burn-in, reserved: true, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -2745,7 +2745,7 @@ events: [
   ]
 ---
 seed: 970001253
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, strict_resets: true, job_gap: 3600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 4, nodes: 4, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -2753,7 +2753,7 @@ events: [
   ]
 ---
 seed: 970001384
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, strict_resets: true, job_gap: 600, pools: [{min_nodes: 3, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}, {min_nodes: 4, nodes: 4, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
 events: [
@@ -2762,7 +2762,7 @@ events: [
   ]
 ---
 seed: 970001707
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 1, nodes: 3, max_nodes: 4, spares: 0, auto_replace: true, repairs: [reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: 5400}, {min_nodes: 4, nodes: 8, max_nodes: 10, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -2771,7 +2771,7 @@ events: [
   ]
 ---
 seed: 970001882
-level: 4
+level: 5
 duration: 57600
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, strict_resets: true, job_gap: 600, pools: [{min_nodes: 0, nodes: 8, max_nodes: 10, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [3, 0], falls_back: false, single_zone: true}, rack_size: 4}
 events: [
@@ -2784,7 +2784,7 @@ events: [
   ]
 ---
 seed: 202349
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 4, nodes: 7, max_nodes: 11, spares: 2, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [0, 4, 27], falls_back: false}, rack_size: 4}
 events: [
@@ -2800,7 +2800,7 @@ events: [
   ]
 ---
 seed: 970002580
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: manual, selects: true}}, {min_nodes: 2, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: label, selects: false}}]}
 events: [
@@ -2809,7 +2809,7 @@ events: [
   ]
 ---
 seed: 970004206
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, strict_resets: true, job_gap: 600, pools: [{min_nodes: 7, nodes: 7, max_nodes: 9, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -2819,7 +2819,7 @@ events: [
   ]
 ---
 seed: 970004562
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, strict_resets: true, ignores_gpu_processes: true, job_gap: 600, pools: [{min_nodes: 1, nodes: 7, max_nodes: 9, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null, external: {mode: observe, replace: manual, selects: false}}]}
 events: [
@@ -2836,7 +2836,7 @@ events: [
   ]
 ---
 seed: 970004667
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, strict_resets: true, job_gap: 3600, pools: [{min_nodes: 3, nodes: 6, max_nodes: 10, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: label, selects: false}}]}
 events: [
@@ -2846,7 +2846,7 @@ events: [
   ]
 ---
 seed: 970004659
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 1, nodes: 10, max_nodes: 12, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: true, drain_deadline: 5400}]}
 events: [
@@ -2865,7 +2865,7 @@ events: [
   ]
 ---
 seed: 970004838
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: false, blind_agents_percent: 100, strict_resets: true, ignores_gpu_processes: true, job_gap: 3600, pools: [{min_nodes: 0, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 2, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -2877,7 +2877,7 @@ events: [
   ]
 ---
 seed: 970005446
-level: 4
+level: 5
 duration: 57600
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 3600, pools: [{min_nodes: 0, nodes: 10, max_nodes: 14, spares: 2, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [1, 0], falls_back: false, single_zone: true}, rack_size: 4}
 events: [
@@ -2887,7 +2887,7 @@ events: [
   ]
 ---
 seed: 970005466
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 5, nodes: 10, max_nodes: 11, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -2901,7 +2901,7 @@ events: [
   ]
 ---
 seed: 970009881
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 1, nodes: 5, max_nodes: 8, spares: 1, auto_replace: false, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [2, 3, 18], falls_back: true}}
 events: [
@@ -2911,7 +2911,7 @@ events: [
   ]
 ---
 seed: 970001511
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, blind_agents_percent: 50, strict_resets: true, ignores_gpu_processes: true, job_gap: 3600, pools: [{min_nodes: 15, nodes: 15, max_nodes: 17, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -2921,7 +2921,7 @@ events: [
   ]
 ---
 seed: 970007525
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 2, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 1, nodes: 3, max_nodes: 4, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
 events: [
@@ -2931,7 +2931,7 @@ events: [
   ]
 ---
 seed: 970009591
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 50, strict_resets: true, job_gap: 600, pools: [{min_nodes: 1, nodes: 30, max_nodes: 30, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -2949,7 +2949,7 @@ events: [
   ]
 ---
 seed: 970009857
-level: 4
+level: 5
 duration: 57600
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 50, strict_resets: true, job_gap: 600, pools: [{min_nodes: 0, nodes: 9, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [2, 2], falls_back: false, single_zone: true}}
 events: [
@@ -2962,7 +2962,7 @@ events: [
   ]
 ---
 seed: 970004314
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, strict_resets: true, job_gap: 60, pools: [{min_nodes: 8, nodes: 8, max_nodes: 9, spares: 1, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 600, external: {mode: observe, replace: manual, selects: false}}]}
 events: [
@@ -2972,7 +2972,7 @@ events: [
   ]
 ---
 seed: 970006462
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 8, nodes: 8, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -2983,7 +2983,7 @@ events: [
   ]
 ---
 seed: 970002806
-level: 4
+level: 5
 duration: 57600
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: false, job_gap: 3600, pools: [{min_nodes: 0, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 16, zones: [2, 0], falls_back: false}, rack_size: 4}
 events: [
@@ -2996,7 +2996,7 @@ events: [
   ]
 ---
 seed: 970002696
-level: 4
+level: 5
 duration: 57600
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 100, strict_resets: true, ignores_gpu_processes: true, job_gap: 60, pools: [{min_nodes: 0, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 0, nodes: 3, max_nodes: 4, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [1, 0], falls_back: false, single_zone: true}}
 events: [
@@ -3008,7 +3008,7 @@ events: [
   ]
 ---
 seed: 970007260
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 100, strict_resets: true, ignores_gpu_processes: true, job_gap: 60, pools: [{min_nodes: 5, nodes: 10, max_nodes: 14, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 4, max_nodes: 7, spares: 1, auto_replace: false, repairs: [reboot, repair-host], preflight: null, reserved: true, autoscaling: scheduled, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -3017,7 +3017,7 @@ events: [
   ]
 ---
 seed: 970007853
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, blind_agents_percent: 100, ignores_gpu_processes: true, job_gap: 600, pools: [{min_nodes: 4, nodes: 7, max_nodes: 9, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: observe, replace: manual, selects: false}}], site: {boot_minutes: 5, zones: [2, 3, 4], falls_back: false}}
 events: [
@@ -3028,7 +3028,7 @@ events: [
   ]
 ---
 seed: 665
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, shared_nodes: true, resets_one_gpu: true, job_gap: 3600, pools: [{min_nodes: 1, nodes: 13, max_nodes: 14, spares: 0, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: karpenter, selects: true}}], site: {boot_minutes: 5, zones: [0, 6, 7], falls_back: false}, rack_size: 4}
 events: [
@@ -3038,7 +3038,7 @@ events: [
   ]
 ---
 seed: 884
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 50, strict_resets: true, job_gap: 3600, pools: [{min_nodes: 10, nodes: 10, max_nodes: 12, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
 events: [
@@ -3048,7 +3048,7 @@ events: [
   ]
 ---
 seed: 1730
-level: 4
+level: 5
 duration: 57600
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 100, strict_resets: true, job_gap: 60, pools: [{min_nodes: 0, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 5400}, {min_nodes: 0, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [reboot, repair-host], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [1, 0], falls_back: false, single_zone: true}, rack_size: 5}
 events: [
@@ -3057,7 +3057,7 @@ events: [
   ]
 ---
 seed: 238322353
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 100, strict_resets: true, job_gap: 3600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 3, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -3070,7 +3070,7 @@ events: [
   ]
 ---
 seed: 238322494
-level: 4
+level: 5
 duration: 57600
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: false, agent_repairs: true, ignores_gpu_processes: true, shared_nodes: true, job_gap: 3600, pools: [{min_nodes: 0, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: misspelled, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}, {min_nodes: 0, nodes: 3, max_nodes: 5, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 5, zones: [2, 12], falls_back: false, single_zone: true}}
 events: [
@@ -3080,10 +3080,217 @@ events: [
 ---
 # A scale-down after a cordon withdrew the termination of the cordoned machine, and removed another.
 seed: 0
-level: 4
+level: 5
 duration: 3600
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 0, scripted_jobs: true, pools: [{min_nodes: 0, nodes: 3, max_nodes: 4, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}]}
 events: [
   {at: 900, target: 2, command: {kind: cordon, lasts: 1800, work: null}},
   {at: 1020, target: 0, command: {kind: scale, by: -1}},
+  ]
+---
+# machines-are-used: after a restore, a node in maintenance that has been silent since keeps an extra machine
+seed: 202382
+level: 5
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 0, nodes: 4, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}, {min_nodes: 0, nodes: 5, max_nodes: 8, spares: 1, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
+events: [
+  {at: 0, target: 0, fault: {kind: jobs, count: 8}},
+  {at: 0, target: 1, fault: {kind: jobs, count: 10}},
+  {at: 1216, target: 36, fault: {kind: partition, lasts: 120}},
+  {at: 1293, target: 3, command: {kind: repeat-drain, deadline: 5400}},
+  {at: 1445, target: 8, fault: {kind: vanish}},
+  {at: 4542, target: 28, fault: {kind: bad-launches, defect: is-rejected, count: 2}},
+  {at: 4542, target: 28, fault: {kind: unplaceable-jobs, count: 2, lasts: 10800, is_evident: false}},
+  {at: 4951, target: 34, command: {kind: cordon, lasts: 4800, work: firmware-update}},
+  {at: 5026, target: 19, command: {kind: restore, age: 120}},
+  ]
+---
+# disruptions-have-reasons: the refused termination of a machine without a node is repeated although its pool needs it again
+seed: 970001541
+level: 5
+duration: 57600
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 60, pools: [{min_nodes: 0, nodes: 8, max_nodes: 10, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 16, zones: [1, 0], falls_back: false}}
+events: [
+  {at: 934, target: 0, fault: {kind: gang, nodes: 6, lasts: 3600, returns_every: 1800}},
+  {at: 1560, target: 31, fault: {kind: termination-refusals, lasts: 1800}},
+  ]
+---
+# rollouts-keep-limit: after a restore, a rollout does not count the nodes that have failed since the snapshot
+seed: 970004449
+level: 5
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, strict_resets: true, job_gap: 60, pools: [{min_nodes: 6, nodes: 6, max_nodes: 8, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: karpenter, selects: false}}], site: {boot_minutes: 5, zones: [0, 3, 18], falls_back: true}}
+events: [
+  {at: 604, target: 1, fault: {kind: vanish}},
+  {at: 612, target: 3, fault: {kind: vanish}},
+  {at: 616, target: 4, fault: {kind: vanish}},
+  {at: 620, target: 5, fault: {kind: vanish}},
+  {at: 624, target: 6, fault: {kind: vanish}},
+  {at: 1001, target: 2, command: {kind: cancel-operation, lasts: 1200}},
+  {at: 1665, target: 35, command: {kind: rollout, action: replace, max_unavailable: 4, max_surge: null, deadline: 300}},
+  {at: 1671, target: 34, fault: {kind: xid, code: 79, fixed_by: reboot}},
+  {at: 1675, target: 35, fault: {kind: xid, code: 79, fixed_by: reboot}},
+  {at: 1679, target: 36, fault: {kind: xid, code: 79, fixed_by: reboot}},
+  {at: 1683, target: 37, fault: {kind: xid, code: 79, fixed_by: reboot}},
+  {at: 1707, target: 33, command: {kind: restore, age: 240}},
+  ]
+---
+# safeguards-apply: a node in maintenance whose machine is gone still counts toward an external pool's disruption budget
+seed: 970007203
+level: 5
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, strict_resets: true, job_gap: 60, pools: [{min_nodes: 28, nodes: 28, max_nodes: 30, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: label, selects: true}}]}
+events: [
+  {at: 1464, target: 4, command: {kind: drain, lasts: 4800, deadline: 3600}},
+  {at: 1504, target: 4, fault: {kind: vanish}},
+  {at: 2360, target: 1, fault: {kind: failing-check, lasts: null, fixed_by: repair-host}},
+  {at: 2376, target: 5, fault: {kind: failing-check, lasts: null, fixed_by: repair-host}},
+  {at: 2380, target: 6, fault: {kind: failing-check, lasts: null, fixed_by: repair-host}},
+  {at: 3850, target: 1, fault: {kind: owner-scales, by: 1, announces: false}},
+  ]
+---
+# pools-recover: a job that starts during `instance terminate` has no deadline, and its machine uses up the disruption budget
+seed: 970008723
+level: 5
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 5, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 640, target: 0, fault: {kind: launch-refusals, error: rate-limited, lasts: 2340}},
+  {at: 640, target: 0, fault: {kind: failing-check, lasts: 300, fixed_by: reboot}},
+  {at: 875, target: 0, fault: {kind: termination-refusals, lasts: 1800}},
+  {at: 875, target: 0, fault: {kind: stopped-machine}},
+  {at: 935, target: 0, command: {kind: terminate, deadline: 5400}},
+  {at: 1797, target: 13, command: {kind: pause, lasts: 300}},
+  {at: 1807, target: 13, command: {kind: cordon, lasts: 1200, work: driver-upgrade}},
+  {at: 1994, target: 0, fault: {kind: stray-job, lasts: null, listed_after: null}},
+  ]
+---
+# safeguards-apply: in adopt mode, the snapshot's request to replace a machine is shown as current
+seed: 970009679
+level: 5
+duration: 14400
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, blind_agents_percent: 50, strict_resets: true, job_gap: 3600, pools: [{min_nodes: 4, nodes: 7, max_nodes: 10, spares: 1, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: manual, selects: false}}], rack_size: 5}
+events: [
+  {at: 960, target: 0, fault: {kind: xid, code: 79, fixed_by: reboot}},
+  {at: 1333, target: 25, command: {kind: rollout, action: replace, max_unavailable: 1, max_surge: null, deadline: null}},
+  {at: 1737, target: 16, command: {kind: restore, age: 600}},
+  ]
+---
+# faults-stop-work: a host repair that is accepted during the cloud's own maintenance clears a fault that it does not fix
+seed: 104347
+level: 5
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: false, agent_repairs: false, blind_agents_percent: 100, shared_nodes: true, resets_one_gpu: true, job_gap: 3600, pools: [{min_nodes: 1, nodes: 3, max_nodes: 4, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: demand, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: true, drain_deadline: 600}, {min_nodes: 0, nodes: 4, max_nodes: 6, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 0, target: 0, fault: {kind: jobs, count: 6}},
+  {at: 0, target: 1, fault: {kind: jobs, count: 8}},
+  {at: 3477, target: 36, fault: {kind: xid, code: 79, fixed_by: reboot}},
+  {at: 3481, target: 37, fault: {kind: xid, code: 79, fixed_by: reboot}},
+  {at: 3485, target: 38, fault: {kind: xid, code: 79, fixed_by: reboot}},
+  {at: 3592, target: 38, fault: {kind: notice, notice: maintenance, lead: 3600, withdrawn_after: null}},
+  {at: 3807, target: 12, fault: {kind: jobs, count: 2}},
+  {at: 4041, target: 10, command: {kind: uncordon}},
+  {at: 4072, target: 38, command: {kind: uncordon}},
+  {at: 4432, target: 38, fault: {kind: xid, code: 54, fixed_by: repair-host}},
+  ]
+---
+# pages-are-needed: a rack's breaker pages although the provider has just confirmed that its machines are gone
+seed: 104363
+level: 5
+duration: 14400
+setup: {workloads: absent, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 3, nodes: 5, max_nodes: 8, spares: 2, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 2, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], rack_size: 8}
+events: [
+  {at: 720, target: 0, command: {kind: restore, age: 900}},
+  {at: 774, target: 9, fault: {kind: vanish}},
+  {at: 778, target: 10, fault: {kind: vanish}},
+  {at: 782, target: 11, fault: {kind: vanish}},
+  {at: 786, target: 12, fault: {kind: vanish}},
+  {at: 790, target: 13, fault: {kind: vanish}},
+  {at: 794, target: 14, fault: {kind: vanish}},
+  {at: 798, target: 15, fault: {kind: vanish}},
+  {at: 802, target: 16, fault: {kind: vanish}},
+  {at: 6640, target: 23, command: {kind: repair, action: repair-host}},
+  {at: 6680, target: 23, fault: {kind: xid, code: 79, fixed_by: reboot}},
+  ]
+---
+# jobs-survive: after a restore, a drain starts again with a `drain_deadline` that was lowered during it
+seed: 180812458
+level: 5
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 100, strict_resets: true, job_gap: 600, pools: [{min_nodes: 1, nodes: 12, max_nodes: 15, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 12, nodes: 12, max_nodes: 13, spares: 1, auto_replace: true, repairs: [reboot, repair-host], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 1139, target: 39, fault: {kind: endless-job}},
+  {at: 1159, target: 39, fault: {kind: failing-check, lasts: null, fixed_by: reboot}},
+  {at: 1951, target: 0, command: {kind: set-drain-deadline, deadline: 300}},
+  {at: 2273, target: 5, command: {kind: restore, age: 780}},
+  ]
+---
+# pages-are-needed: a breaker pages for nodes that have returned, while their scheduler is down and cannot confirm that
+seed: 167920604
+level: 5
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, ignores_gpu_processes: true, job_gap: 600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 5, spares: 0, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 3, max_nodes: 4, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], rack_size: 8}
+events: [
+  {at: 0, target: 0, fault: {kind: jobs, count: 10}},
+  {at: 960, target: 0, command: {kind: open-breaker, lasts: 2700}},
+  {at: 1260, target: 6, fault: {kind: dark-rack, lasts: 2400}},
+  {at: 3659, target: 11, fault: {kind: scheduler-outage, lasts: 960}},
+  ]
+---
+# dry-runs-are-true: a scale-down keeps a drained machine that its dry run names, if another drained one is lost
+seed: 1
+level: 5
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 0, job_gap: 3600, pools: [{min_nodes: 6, nodes: 6, max_nodes: 6, spares: 0, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}, {min_nodes: 1, nodes: 14, max_nodes: 14, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}], site: {boot_minutes: 25, zones: [2, 10, 10], falls_back: true}}
+events: [
+  {at: 600, target: 0, fault: {kind: dead-machine, fixed_by: reboot}},
+  {at: 960, target: 0, command: {kind: repair, action: replace}},
+  {at: 970, target: 0, command: {kind: repair, action: replace}},
+  {at: 1090, target: 0, command: {kind: toggle-auto-replace}},
+  {at: 1100, target: 0, command: {kind: toggle-auto-replace}},
+  {at: 1100, target: 0, fault: {kind: slow-agent, lasts: 120}},
+  {at: 1100, target: 0, fault: {kind: termination-refusals, lasts: 600}},
+  {at: 1202, target: 0, fault: {kind: stray-job, lasts: null, listed_after: null}},
+  {at: 1693, target: 8, command: {kind: drain, lasts: 4800, deadline: 3600}},
+  {at: 1703, target: 8, command: {kind: drain, lasts: 300, deadline: 3600}},
+  {at: 1703, target: 8, fault: {kind: dead-agent, lasts: 1800}},
+  {at: 1823, target: 8, fault: {kind: dead-machine, fixed_by: reboot}},
+  {at: 1823, target: 8, fault: {kind: slow-agent, lasts: 600}},
+  {at: 2838, target: 35, command: {kind: drain, lasts: 3600, deadline: null}},
+  {at: 2838, target: 35, command: {kind: drain, lasts: 3600, deadline: null}},
+  {at: 2958, target: 35, command: {kind: scale, by: -2}},
+  {at: 3248, target: 8, fault: {kind: stray-job, lasts: 600, listed_after: null}},
+  {at: 3756, target: 23, fault: {kind: vanish}},
+  {at: 3760, target: 24, fault: {kind: vanish}},
+  {at: 3764, target: 25, fault: {kind: vanish}},
+  {at: 3768, target: 26, fault: {kind: vanish}},
+  {at: 3772, target: 27, fault: {kind: vanish}},
+  {at: 3776, target: 28, fault: {kind: vanish}},
+  {at: 3780, target: 29, fault: {kind: vanish}},
+  {at: 3784, target: 30, fault: {kind: vanish}},
+  {at: 3831, target: 0, fault: {kind: vanish}},
+  {at: 3841, target: 0, command: {kind: toggle-auto-replace}},
+  {at: 4136, target: 28, fault: {kind: stray-job, lasts: 4800, listed_after: 120}},
+  {at: 4140, target: 29, fault: {kind: webhook-outage, lasts: 660}},
+  {at: 5284, target: 30, command: {kind: repeat-drain, deadline: null}},
+  {at: 6888, target: 34, fault: {kind: dead-machine, fixed_by: reboot}},
+  {at: 7070, target: 21, command: {kind: drain, lasts: 300, deadline: null}},
+  ]
+---
+# machines-are-used: after a restore, a silent node in maintenance keeps a pool from shrinking
+seed: 820826977
+level: 5
+duration: 57600
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, strict_resets: true, job_gap: 600, pools: [{min_nodes: 0, nodes: 5, max_nodes: 5, spares: 0, auto_replace: false, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: 5400}, {min_nodes: 0, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}], site: {boot_minutes: 2, zones: [3, 12], falls_back: false, single_zone: true}}
+events: [
+  {at: 1183, target: 0, fault: {kind: gang, nodes: 3, lasts: 3600, returns_every: null}},
+  {at: 2189, target: 0, fault: {kind: gang, nodes: 4, lasts: 3600, returns_every: null}},
+  {at: 2806, target: 0, fault: {kind: gang, nodes: 5, lasts: 3600, returns_every: null}},
+  {at: 3471, target: 8, command: {kind: restore, age: 780}},
+  {at: 4646, target: 1, fault: {kind: stopped-machine}},
+  {at: 4781, target: 3, fault: {kind: notice, notice: reclaim, lead: 120, withdrawn_after: null}},
+  {at: 5068, target: 15, fault: {kind: stray-job, lasts: 600, listed_after: null}},
+  {at: 5168, target: 3, command: {kind: cancel-operation, lasts: 4800}},
+  {at: 5206, target: 39, fault: {kind: dead-machine, fixed_by: replace}},
+  {at: 5326, target: 39, command: {kind: restore, age: 660}},
   ]

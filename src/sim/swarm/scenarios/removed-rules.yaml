@@ -1,6 +1,6 @@
 # Without the rule suspended: safeguards-apply
 seed: 154
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 3, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 4, nodes: 4, max_nodes: 7, spares: 2, auto_replace: false, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: reactive, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -10,7 +10,7 @@ events: [
 ---
 # Without the rule observe: observe-mode-only-observes
 seed: 10
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 1, nodes: 9, max_nodes: 11, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 600}]}
 events: [
@@ -20,7 +20,7 @@ events: [
 ---
 # Without the rule pause: safeguards-apply
 seed: 13
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 4, nodes: 4, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}, {min_nodes: 2, nodes: 3, max_nodes: 4, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -31,7 +31,7 @@ events: [
 ---
 # Without the rule breaker: safeguards-apply
 seed: 46
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, job_gap: 600, pools: [{min_nodes: 1, nodes: 4, max_nodes: 4, spares: 0, auto_replace: true, repairs: [reboot, repair-host], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 1, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: reactive, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -42,7 +42,7 @@ events: [
 ---
 # Without the rule backoff: safeguards-apply
 seed: 48
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, blind_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 5, nodes: 10, max_nodes: 11, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: misspelled, reserved: true, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 5400}]}
 events: [
@@ -50,7 +50,7 @@ events: [
 ---
 # Without the rule not-near: jobs-survive
 seed: 0
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 3600, pools: [{min_nodes: 3, nodes: 3, max_nodes: 7, spares: 2, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 3, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}]}
 events: [
@@ -59,7 +59,7 @@ events: [
 ---
 # Without the rule rollout: rollouts-keep-limit
 seed: 15
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: false, blind_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 5, nodes: 9, max_nodes: 11, spares: 0, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: reactive, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 5400}, {min_nodes: 6, nodes: 6, max_nodes: 7, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: true, autoscaling: reactive, at_once_percent: 50, per_hour_percent: 10, has_cost_budget: true, drain_deadline: null}]}
 events: [
@@ -68,7 +68,7 @@ events: [
 ---
 # Without the rule budget: safeguards-apply
 seed: 20
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: false, agent_repairs: false, blind_agents_percent: 100, job_gap: 600, pools: [{min_nodes: 1, nodes: 14, max_nodes: 15, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}]}
 events: [
@@ -78,7 +78,7 @@ events: [
 ---
 # Without the rule needed: disruptions-have-reasons
 seed: 612
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 3, nodes: 6, max_nodes: 8, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 13, max_nodes: 16, spares: 1, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}]}
 events: [
@@ -88,7 +88,7 @@ events: [
 ---
 # Without the rule not-drained: jobs-survive
 seed: 18
-level: 4
+level: 5
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 60, pools: [{min_nodes: 3, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}, {min_nodes: 1, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [

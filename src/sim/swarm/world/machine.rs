@@ -53,6 +53,8 @@ pub(crate) struct Machine {
     pub(crate) reported_at: u64,
     /// Whether the next health report is sent without waiting for the interval.
     pub(crate) has_news: bool,
+    /// What the agent keeps for a restore, and the revision of its node at that time.
+    pub(crate) memo: (Vec<u8>, u64),
     pub(crate) task: Option<Task>,
     /// When the agent sent its last heartbeat, and whether that listed a GPU process.
     pub(crate) heartbeat_at: u64,
@@ -94,7 +96,7 @@ pub(crate) struct Machine {
     pub(crate) reachable_at: u64,
     /// How many attempts in a row to repair or check the machine could not run.
     pub(crate) attempts_not_run: u32,
-    /// Whether a restore left Navarch with an outdated record of its actions on the machine.
+    /// Whether a restore left Navarch with an outdated record that the machine's agent cannot correct.
     pub(crate) has_stale_record: bool,
     /// Whether a reboot by the cloud or an operator fixed an XID that Navarch still considers
     /// active.

@@ -166,7 +166,11 @@ impl World {
         let manual = self.live().filter(|one| one.custody.owner == Some(Owner::Manual));
         for number in manual.map(|one| one.number).collect::<Vec<_>>() {
             let machine = &mut self.machines[number];
-            let operation = fleet.node(&machine.id).and_then(|node| node.operation());
+            let node = fleet.node(&machine.id);
+            if node.is_some_and(|node| node.is_unconfirmed()) {
+                continue;
+            }
+            let operation = node.and_then(|node| node.operation());
             let waiting = operation.filter(|one| one.step() == Some(Step::AwaitOwner));
             let key = waiting.and_then(|one| Some(&one.hand_over.as_ref()?.key));
             if key != machine.custody.key.as_ref() {

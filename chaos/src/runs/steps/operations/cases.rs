@@ -15,6 +15,8 @@ pub(super) enum Trigger {
     /// A machine is launched in a pool with a preflight check.
     Preflight,
     ScaleToZero,
+    /// Likewise, and the cloud refuses every request until the leader has crashed at a refusal.
+    ScaleToZeroWithRefusals,
     /// A machine that is labeled with the group's cluster ID is launched outside Navarch.
     Orphan,
 }
@@ -54,7 +56,11 @@ pub(super) struct Case {
 const LAUNCH: [&str; 2] = ["operations.RequestInstance", "provisioner.order"];
 /// The controller steps at which the leader is crashed while it terminates an instance, after the
 /// decision to terminate is in the Raft log.
-const TERMINATION: [&str; 2] = ["terminator.terminate", "terminator.RecordTermination"];
+const TERMINATION: [&str; 3] =
+    ["terminator.RecordAct.sent", "terminator.terminate", "terminator.RecordTermination"];
+
+/// The point at which the log has the refusal of a termination.
+pub(super) const REFUSED: &str = "terminator.RecordAct.refused.after";
 
 impl Case {
     fn builder(name: &'static str, cause: &'static str, trigger: Trigger) -> Builder {
@@ -148,9 +154,13 @@ impl Builder {
         self.crashing_at(&LAUNCH)
     }
 
-    fn terminate(mut self) -> Self {
+    fn terminate(self) -> Self {
+        self.terminate_crashing_at(&TERMINATION)
+    }
+
+    fn terminate_crashing_at(mut self, points: &[&str]) -> Self {
         self.case.effects.is_terminated = true;
-        self.step("terminate").crashing_at(&TERMINATION)
+        self.step("terminate").crashing_at(points)
     }
 
     /// Adds the expected step in which the `orphans` controller terminates an instance that was
@@ -178,6 +188,7 @@ pub(super) fn all() -> Vec<Case> {
         fault("fault-repair-host", XID_REBOOT)
             .drain()
             .by_provider("repair-host", "repair-host", 1)
+            .crashing_at(&["host-repairs.RecordAct.sent"])
             .crashing_at(&["host-repairs.repair-host", "host-repairs.MarkDelivered"])
             .crashing_at(&["host-repairs.AcknowledgeCommand"]),
         fault("fault-replace", XID_REBOOT).launch("succeeded").drain().terminate(),
@@ -205,6 +216,13 @@ pub(super) fn all() -> Vec<Case> {
             .crashing_at(&["scale-down.CreateOperation"])
             .drain()
             .terminate(),
+        // After a crash at any earlier point, the next leader would find the machine gone.
+        Case::builder("termination-accepted", "scale-down", Trigger::ScaleToZero)
+            .drain()
+            .terminate_crashing_at(&["terminator.RecordAct.accepted.after"]),
+        Case::builder("termination-refused", "scale-down", Trigger::ScaleToZeroWithRefusals)
+            .drain()
+            .terminate_crashing_at(&[REFUSED]),
         Case::builder("orphan", "orphan", Trigger::Orphan)
             .crashing_at(&["orphans.CreateOperation"])
             .drain()

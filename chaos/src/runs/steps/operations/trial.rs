@@ -9,7 +9,7 @@ use tokio::sync::Mutex;
 
 use super::{
     OperationResult,
-    cases::{Case, Trigger},
+    cases::{Case, REFUSED, Trigger},
     verdict::{self, ORPHAN},
 };
 use crate::{
@@ -121,6 +121,9 @@ impl Trial<'_> {
             let command_id = agent.receive(self.case.repair).await?;
             self.kill_leader().await?;
             kills.push(format!("{}.running", self.case.repair));
+            agent.begin(&command_id).await?;
+            self.kill_leader().await?;
+            kills.push(format!("{}.accepted", self.case.repair));
             agent.acknowledge(&command_id).await?;
         }
         if self.case.trigger == Trigger::SilenceUntilLastCrash {
@@ -197,6 +200,19 @@ impl Trial<'_> {
                 call::<RepairNode>(client, "request a repair", request).await.map(drop)
             }
             Trigger::ScaleToZero => self.scale(0).await,
+            Trigger::ScaleToZeroWithRefusals => {
+                node_calls::set_cloud_refusing(host, cloud, true).await?;
+                self.scale(0).await?;
+                until(host, "a refused termination", OPERATION_LIMIT, || async {
+                    if self.points.is_armed(REFUSED) {
+                        Err(format!("{REFUSED} is still armed"))
+                    } else {
+                        Ok(())
+                    }
+                })
+                .await?;
+                node_calls::set_cloud_refusing(host, cloud, false).await
+            }
             Trigger::Preflight | Trigger::Orphan => Ok(()),
         }
     }

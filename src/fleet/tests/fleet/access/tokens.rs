@@ -87,7 +87,7 @@ fn audit_events_are_kept_after_the_event_log_is_trimmed_and_survive_a_snapshot()
     fleet.accept(create("a", "ada", 0));
     for number in 0..MAX_EVENTS + 100 {
         let reason = if number % 2 == 0 { "no machines".to_owned() } else { String::new() };
-        let hold = Kind::HoldPool(HoldPool { pool: "a".to_owned(), reason });
+        let hold = Kind::HoldPool(HoldPool { pool: "a".to_owned(), reason, kind: String::new() });
         let envelope = Envelope { actor: "controller:x".to_owned(), ..fleet.envelope(hold) };
         fleet.apply_envelope(&envelope);
         if number == 10 {

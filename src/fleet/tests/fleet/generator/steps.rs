@@ -385,7 +385,7 @@ impl Step {
                 let pool = self.pool();
                 let reason = if self.one > 2 { "held".to_owned() } else { String::new() };
                 if self.three < 5 {
-                    Kind::HoldPool(HoldPool { pool, reason })
+                    Kind::HoldPool(HoldPool { pool, reason, kind: String::new() })
                 } else {
                     Kind::HoldReplacement(HoldReplacement { pool, reason })
                 }

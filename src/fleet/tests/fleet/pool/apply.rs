@@ -97,7 +97,11 @@ fn blocking_or_unblocking_pool_launches_twice_logs_only_one_event() {
     let before = fleet.state.last_event_index();
     for reason in ["no capacity", "no capacity", "", ""] {
         let reason = reason.to_owned();
-        fleet.accept(Kind::HoldPool(HoldPool { pool: "a".to_owned(), reason }));
+        fleet.accept(Kind::HoldPool(HoldPool {
+            pool: "a".to_owned(),
+            reason,
+            kind: String::new(),
+        }));
     }
     assert_eq!(fleet.kinds_since(before), ["pool-held", "pool-released"]);
 }

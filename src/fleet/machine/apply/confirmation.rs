@@ -1,0 +1,197 @@
+//! After a restore, a node is unconfirmed until its agent has said what the snapshot lacks.
+
+use std::sync::Arc;
+
+use navarch_proto::fleet::{Accepted, ConfirmNode, NodeMemo, NodeVersion, Unconfirmed};
+use navarch_util::truncated;
+
+use crate::{
+    event::{Context, Event, EventKind, Subject},
+    health::{
+        apply::reports::follow_conditions,
+        condition::{Condition, ConditionClass, ConditionSource},
+        model::kept_event,
+    },
+    limits::{MAX_CONDITIONS, MAX_ID_BYTES, MAX_REASON_BYTES},
+    node::{inventory, model::Node, scheduling_state::SchedulingState},
+    operation::{
+        apply::lifecycle::{edit, settle},
+        codec::from_condition,
+        hold::OperatorHold,
+        lifecycle::Lifecycle,
+    },
+    outcome::Refusal,
+    proposal::shared,
+    state::FleetState,
+    text::stored,
+    time::LogTime,
+};
+
+/// Marks every node as unconfirmed, if the fleet is in adopt mode. `state.restored_ms` is still that
+/// of the snapshot, unless the level has risen since the restore.
+pub(crate) fn withdraw_all(state: &mut FleetState) {
+    let Some(adoption) = state.adoption else { return };
+    for node in state.nodes.clone().iter().filter(|node| !node.is_gone()) {
+        let own = Some(state.version_of(node)).filter(|one| one.restored_ms < adoption.restored_ms);
+        let version = node.unconfirmed.as_ref().map_or(own, |earlier| earlier.version);
+        let record = Unconfirmed {
+            version,
+            snapshot_ms: adoption.snapshot_at.as_ms(),
+            ..Unconfirmed::default()
+        };
+        state.nodes.update(node.id.as_str(), |node| node.unconfirmed = Some(Arc::new(record)));
+    }
+}
+
+/// Returns the mark of a node that registers now. In adopt mode, it may have joined after the snapshot.
+pub(crate) fn of_new_node(state: &FleetState) -> Option<Arc<Unconfirmed>> {
+    let snapshot_ms = state.adoption.filter(|_| state.records_machines())?.snapshot_at.as_ms();
+    Some(Arc::new(Unconfirmed { snapshot_ms, ..Unconfirmed::default() }))
+}
+
+/// Confirms the nodes whose agents run, but had nothing to add. The others get time from now on.
+pub(crate) fn resume(state: &mut FleetState, context: &mut Context<'_>) {
+    for node in state.nodes.clone().tracked() {
+        let Some(record) = node.unconfirmed.as_deref() else { continue };
+        let is_silent = state.last_contact(node).as_ms() <= record.snapshot_ms;
+        let record = is_silent.then(|| Unconfirmed { resumed_ms: context.now.as_ms(), ..*record });
+        state.nodes.update(node.id.as_str(), |node| node.unconfirmed = record.map(Arc::new));
+        settle(state, context, node.id.as_str());
+    }
+}
+
+/// Notes that an operator has cleared the node's faults.
+pub(crate) fn note_cleared(node: &mut Node) {
+    if let Some(record) = &mut node.unconfirmed {
+        Arc::make_mut(record).is_cleared = true;
+    }
+}
+
+pub(crate) fn confirm(
+    proposal: &ConfirmNode,
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+) -> Result<Accepted, Refusal> {
+    let node = shared::node(state, &proposal.node_id)?;
+    let id = node.id.as_str();
+    let key = |one: Option<NodeVersion>| one.map(|one| (one.restored_ms, one.number, one.revision));
+    let memo = proposal.memo.as_ref().filter(|_| !node.is_gone());
+    let record = node.unconfirmed.as_deref();
+    let newer = memo.zip(record).filter(|(memo, own)| key(own.version) <= key(memo.version));
+    state.nodes.update(id, |node| node.unconfirmed = None);
+    if let Some((memo, record)) = newer {
+        catch_up(state, &node, memo, LogTime::from_ms(record.snapshot_ms));
+    } else if let Some(memo) = memo.filter(|_| record.is_none()) {
+        // The record has been in use since the restore, so the memo can only add faults.
+        edit(state, id, |lifecycle| add_conditions(lifecycle, memo, context.now));
+    }
+    follow_conditions(state, context, &node);
+    if let Some((memo, _)) = newer {
+        announce(state, context, &node, memo.was_out);
+    }
+    Ok(shared::accepted_node(state, id))
+}
+
+/// Replaces what the snapshot says of a node with its agent's later memo. What has happened since the
+/// restore is later still.
+fn catch_up(state: &mut FleetState, node: &Node, memo: &NodeMemo, snapshot_at: LogTime) {
+    let (id, now) = (node.id.as_str(), state.log_time);
+    let has_registered = snapshot_at < node.registered_at;
+    edit(state, id, |lifecycle| {
+        let stays =
+            |one: &Condition| one.source != ConditionSource::Event || snapshot_at < one.last_seen;
+        lifecycle.conditions.retain(stays);
+
+        if node.unconfirmed.as_ref().is_some_and(|one| !one.is_cleared) {
+            add_conditions(lifecycle, memo, now);
+            catch_up_hold(lifecycle, memo, snapshot_at, now);
+        }
+        if !has_registered || node.boot_id() == memo.boot_id {
+            lifecycle.rebooted_at = LogTime::optional(memo.rebooted_ms).map(|at| at.min(now));
+        }
+    });
+    state.nodes.update(id, |record| {
+        if !has_registered && record.boot_id() != memo.boot_id {
+            let mut all = record.inventory();
+            let boot_id = truncated(&memo.boot_id, MAX_ID_BYTES);
+            boot_id.clone_into(&mut all.metadata.get_or_insert_default().boot_id);
+            record.inventory = inventory::pack(all).into();
+        }
+        // The scheduler may have lost the cordon in between, which is then no operator's resume.
+        if memo.was_out {
+            record.scheduler = record.scheduler.as_ref().and_then(|one| one.after_change(true));
+        }
+    });
+}
+
+fn add_conditions(lifecycle: &mut Lifecycle, memo: &NodeMemo, now: LogTime) {
+    let records = memo.conditions.iter().take(MAX_CONDITIONS);
+    for seen in records.filter_map(|one| Some(bounded(from_condition(one).ok()?, now))) {
+        let has_room = lifecycle.conditions.len() < MAX_CONDITIONS;
+        match lifecycle.conditions.iter_mut().find(|known| known.is_same(&seen)) {
+            Some(known) => {
+                known.overridden_at = known.overridden_at.or(seen.overridden_at);
+                known.tried = known.tried.max(seen.tried);
+            }
+            None if seen.source != ConditionSource::Event
+                || seen.class == ConditionClass::Advisory => {}
+            None => lifecycle.conditions.extend(has_room.then_some(seen)),
+        }
+    }
+}
+
+/// Applies the limits of a health report to a condition, because an agent has kept it.
+fn bounded(one: Condition, now: LogTime) -> Condition {
+    Condition {
+        rule: stored(&one.rule, MAX_REASON_BYTES),
+        message: stored(&one.message, MAX_REASON_BYTES),
+        component: stored(&one.component, MAX_ID_BYTES),
+        event: one.event.as_deref().map(|event| Arc::new(kept_event(event, now))),
+        first_seen: one.first_seen.min(now),
+        last_seen: one.last_seen.min(now),
+        ..one
+    }
+}
+
+/// A memo can add a cordon, and end or postpone a drain. It never lifts a cordon or ends a job.
+fn catch_up_hold(lifecycle: &mut Lifecycle, memo: &NodeMemo, snapshot_at: LogTime, now: LogTime) {
+    match (&mut lifecycle.hold, &memo.hold) {
+        (Some(own), _) if snapshot_at < own.since => {}
+        (Some(own), later) => {
+            let drain = own.drain.zip(later.as_ref().and_then(|one| one.drain));
+            own.drain = drain.map(|(mut own, later)| {
+                let both = own.deadline.zip(LogTime::optional(later.deadline_ms));
+                own.deadline = both.map(|(own, later)| own.max(later));
+                own
+            });
+            own.cordons |= own.drain.is_none();
+            if let Some(later) = later {
+                own.until =
+                    own.until.zip(LogTime::optional(later.until_ms)).map(|(own, at)| own.max(at));
+            }
+        }
+        (None, Some(later)) => {
+            let since = LogTime::from_ms(later.since_ms).min(now);
+            let hold = OperatorHold::cordon(&later.actor, &later.reason, since);
+            lifecycle.hold =
+                Some(OperatorHold { until: LogTime::optional(later.until_ms), ..hold });
+        }
+        (None, None) => {}
+    }
+}
+
+/// Tells a webhook the node's state, if its last notice from before the restore said the opposite.
+fn announce(state: &FleetState, context: &mut Context<'_>, before: &Node, was_out: bool) {
+    let node = state.nodes.get(before.id.as_str()).filter(|node| state.has_webhook(node));
+    let unmoved = node.filter(|node| node.scheduling_state == before.scheduling_state);
+    let (kind, reason) = match unmoved.map(|node| node.scheduling_state) {
+        Some(SchedulingState::Active) if was_out => {
+            (EventKind::NodeUncordoned, "nothing keeps the node out of service after the restore")
+        }
+        Some(SchedulingState::Cordoned) if !was_out => {
+            (EventKind::NodeCordoned, &*before.scheduling_reason)
+        }
+        _ => return,
+    };
+    context.emit(Event::new(kind, Subject::Node(before.id.as_str())).reason(reason));
+}

@@ -1,0 +1,3 @@
+pub(crate) mod acts;
+pub(crate) mod confirmation;
+pub(crate) mod listings;
