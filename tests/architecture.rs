@@ -117,7 +117,7 @@ const BASE: [&str; 4] = ["analysis", "fleet", "host", "proto"];
 /// dependencies. Every crate may use `util`.
 const ALLOWED_AT_THE_BOTTOM: &[(&str, &[&str])] = &[
     ("agent-protocol", &["proto"]),
-    ("analysis", &["fleet", "proto"]),
+    ("analysis", &["agent-protocol", "fleet", "proto"]),
     ("cluster", &["host", "proto"]),
     ("fleet", &["agent-protocol", "proto"]),
     ("fuzz", &["host"]),

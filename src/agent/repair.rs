@@ -129,7 +129,7 @@ pub(super) async fn execute(
     with_gpu_check(shared, command, outcome).await
 }
 
-/// Tells the control plane that the repair has begun. If that fails, it learns only the result.
+/// Reports to the control plane that the repair has begun. If that fails, it learns only the result.
 async fn announce(shared: &Shared, command: &NodeCommand) {
     let request = AckCommandRequest {
         node_id: shared.config.node_id.clone(),

@@ -42,7 +42,7 @@ pub trait Provider: Send + Sync {
     /// never launches a second one.
     async fn order(&self, order: &Order, session: u64) -> Result<Machine, ProviderError>;
 
-    /// Like [`Provider::order`], for a provider that cannot tell later which host a request has claimed.
+    /// Like [`Provider::order`], for a provider that cannot find out later which host a request has claimed.
     #[doc(hidden)]
     async fn order_with(
         &self,

@@ -81,6 +81,9 @@ def broken(binary: Path, before: set[str]) -> Iterator[str]:
         if words[-1:] == ["--help"] and run(binary, *words).returncode == 0:
             now.update(listed(binary, tuple(words[:-1])))
     for line in sorted(before - now):
+        if line.startswith("navarch sim swarm: --level is"):
+            # The default is the highest feature level of each release.
+            continue
         typed, colon, detail = line.partition(": ")
         if colon:
             # For a renamed flag, the old name is checked below.

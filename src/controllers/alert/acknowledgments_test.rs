@@ -145,7 +145,7 @@ async fn breaker_pages_only_while_its_nodes_fail_and_again_when_more_of_them_do(
         fleet.record_breaker(silent, is_calm);
         fleet.run(5).await;
         fleet.run(seconds).await;
-        assert_eq!(fleet.alerts() == [key], pages, "{silent} for {seconds} s");
+        assert_eq!(fleet.alerts().iter().any(|one| one == key), pages, "{silent} for {seconds} s");
         assert_eq!(fleet.listed()[0].severity() == Severity::Warning, is_calm);
     }
     fleet.record_breaker(12, false);

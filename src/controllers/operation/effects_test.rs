@@ -90,8 +90,12 @@ async fn new_leader_withdraws_a_termination_once_the_provider_shows_that_it_had_
     fleet.run(10).await;
     fleet.controllers.pop();
     // The leader changes during a request.
-    let sent = crate::instance::acts::progress(navarch_proto::fleet::act::State::Sent, "");
-    let sent = navarch_proto::fleet::RecordAct { instance_id: "i1".to_owned(), ..sent };
+    let state = navarch_proto::fleet::act::State::Sent.into();
+    let sent = navarch_proto::fleet::RecordAct {
+        instance_id: "i1".to_owned(),
+        state,
+        ..Default::default()
+    };
     fleet.world.accept(Kind::RecordAct(sent));
     fleet.report(NODE, vec![]).await;
     fleet.world.cloud().take_calls();

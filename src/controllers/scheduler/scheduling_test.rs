@@ -431,3 +431,20 @@ async fn adopt_mode_shows_the_scheduler_as_it_is_now_and_changes_nothing_there()
     assert!(navarch_store::leader::Controller::works_while_adopting(&world.nodes));
     assert_eq!((&*world.scheduler_status("m-i2").0, world.slurm.take_calls()), ("", vec![]));
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn powered_off_machine_that_a_scale_down_removes_does_not_count_as_recovered() {
+    let mut world = world(3, 0);
+    world.poll().await;
+    world.slurm.change("n1", |node| {
+        (node.is_responding, node.not_ready) = (false, Some("Not responding".to_owned()));
+    });
+    for _ in 0..6 {
+        world.poll().await;
+    }
+    let incident = world.fleet.fleet().open_incident_id("m-i1").unwrap();
+    world.scale(2);
+    world.scale_down();
+    assert_eq!(world.state("m-i1"), "draining");
+    assert_eq!(world.fleet.fleet().open_incident_id("m-i1"), Some(incident));
+}

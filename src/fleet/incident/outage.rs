@@ -152,9 +152,20 @@ impl FleetState {
             cause => cause == Cause::Operator,
         });
         let unusable = unusable(node).filter(|_| planned.is_none() && !is_leaving);
+        // A node does not recover because it is chosen for removal.
+        let is_removed_unusable = self.records_machines()
+            && planned.is_none()
+            && unusable.is_none()
+            && node.unusable().is_some()
+            && open.is_some_and(|one| one.fault == SCHEDULER_RULE);
         // An outage lasts until its repair is verified, and the scheduler can use the node again.
         let continued = open
-            .filter(|_| is_leaving || is_repaired || (unusable.is_some() && failure.is_some()))
+            .filter(|_| {
+                is_leaving
+                    || is_repaired
+                    || is_removed_unusable
+                    || (unusable.is_some() && failure.is_some())
+            })
             .map(Outage::continued);
         let unusable = unusable.filter(|_| silence.is_none() && continued.is_none());
         let own = [planned, self.failed_preflight(node)].map(|one| one.filter(|_| !is_leaving));

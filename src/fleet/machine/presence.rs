@@ -30,7 +30,7 @@ impl FleetState {
     /// heartbeat, which the log shows only later.
     #[doc(hidden)]
     pub fn presence(&self, node: &Node, is_overdue: bool) -> Presence {
-        // Nobody records the silence of a node that its scheduler has dropped, since that is expected.
+        // The silence of a node that its scheduler has dropped is expected, and therefore not recorded.
         let is_dropped = node.instance_id.is_none() && node.activity() == MachineActivity::Unlisted;
         let is_silent = is_overdue
             || node.is_lost()
@@ -47,13 +47,15 @@ impl FleetState {
         }
     }
 
-    /// Returns how many machines an external pool has, or `None` for another pool. A node in
-    /// maintenance keeps its record when its machine is gone.
+    /// Returns how many machines an external pool is known to have, or `None` for another pool. A
+    /// node that is lost or in maintenance keeps its record when its machine is gone.
     #[doc(hidden)]
     pub fn present_members(&self, pool: &str) -> Option<u32> {
         let members = self.member_count(pool)?;
-        let is_gone =
-            |node: &Node| self.records_machines() && self.presence(node, false) == Presence::Gone;
+        let is_gone = |node: &Node| {
+            self.records_machines()
+                && (node.is_lost() || self.presence(node, false) == Presence::Gone)
+        };
         let gone = self.inactive_in(pool).filter(|node| is_gone(node)).count();
         Some(members.saturating_sub(u32::try_from(gone).unwrap_or(u32::MAX)))
     }

@@ -63,8 +63,8 @@ fn forecast(api: &Api, fleet: &FleetState) -> EndAdoptionResponse {
     message.silent_nodes = silent.map(|node| node.id.to_string()).collect();
     message.objections = objections(api);
     let unconfirmed = fleet.tracked_nodes().filter(|node| node.is_unconfirmed());
-    let heard = unconfirmed.filter(|node| api.liveness.of(node.number).seen_ms > 0);
-    message.unconfirmed_nodes = heard.map(|node| node.id.to_string()).collect();
+    let running = unconfirmed.filter(|node| api.liveness.of(node.number).seen_ms > 0);
+    message.unconfirmed_nodes = running.map(|node| node.id.to_string()).collect();
     message.uncordons = uncordons(fleet);
     let now = api.store.log_time();
     message.disruptions = fleet.nodes().filter_map(|node| disruption(fleet, node, now)).collect();

@@ -42,11 +42,6 @@ fn fail(world: &TestFleet, id: &str, kind: FailureKind) {
     }));
 }
 
-fn hold(world: &TestFleet, reason: &str) {
-    let (pool, reason) = ("a".to_owned(), reason.to_owned());
-    world.accept(Kind::HoldPool(HoldPool { pool, reason, kind: "other".to_owned() }));
-}
-
 #[tokio::test(flavor = "current_thread")]
 async fn requested_and_booting_instances_count_toward_the_pools_target_size() {
     let world = TestFleet::new(vec![pool("a", 4, 8)]);
@@ -97,7 +92,7 @@ async fn reason_for_blocked_launches_is_recorded_once_and_cleared_when_unblocked
     whole.providers.push(provider);
     let world = TestFleet::with_spec(whole.clone());
     assert_eq!(planned(&world), [r#"hold a "there is no such cloud""#]);
-    hold(&world, "there is no such cloud");
+    world.accept(steps(&world).remove(0));
     assert_eq!(planned(&world), [""; 0]);
     // The recorded reason for blocked launches is cleared when launches become possible again.
     whole.pools[0].providers.push(pool_provider("cloud"));
@@ -107,7 +102,7 @@ async fn reason_for_blocked_launches_is_recorded_once_and_cleared_when_unblocked
     // The reason for blocked launches is also cleared when the pool reaches its target size.
     world.running("i1", "a");
     assert_eq!(planned(&world), [r#"hold a """#]);
-    hold(&world, "");
+    world.accept(steps(&world).remove(0));
     assert_eq!(planned(&world), [""; 0]);
 }
 
@@ -130,7 +125,7 @@ async fn overlong_reason_for_blocked_launches_is_truncated_and_recorded_only_onc
     }
     let Kind::HoldPool(noted) = steps(&world).remove(0) else { panic!("not held") };
     assert_eq!(noted.reason.len(), LONGEST_REASON);
-    hold(&world, &noted.reason);
+    world.accept(Kind::HoldPool(noted));
     assert_eq!(planned(&world), [""; 0]);
 }
 

@@ -86,8 +86,8 @@ pub(crate) fn confirm(
         edit(state, id, |lifecycle| add_conditions(lifecycle, memo, context.now));
     }
     follow_conditions(state, context, &node);
-    if let Some((memo, _)) = newer {
-        announce(state, context, &node, memo.was_out);
+    if record.is_some() {
+        announce(state, context, &node, newer.is_some_and(|(memo, _)| memo.was_out));
     }
     Ok(shared::accepted_node(state, id))
 }
@@ -170,17 +170,19 @@ fn catch_up_hold(lifecycle: &mut Lifecycle, memo: &NodeMemo, snapshot_at: LogTim
                     own.until.zip(LogTime::optional(later.until_ms)).map(|(own, at)| own.max(at));
             }
         }
-        (None, Some(later)) => {
+        // The snapshot had every earlier hold, so such a hold has ended since the restore.
+        (None, Some(later)) if snapshot_at.as_ms() < later.since_ms => {
             let since = LogTime::from_ms(later.since_ms).min(now);
             let hold = OperatorHold::cordon(&later.actor, &later.reason, since);
             lifecycle.hold =
                 Some(OperatorHold { until: LogTime::optional(later.until_ms), ..hold });
         }
-        (None, None) => {}
+        (None, _) => {}
     }
 }
 
-/// Tells a webhook the node's state, if its last notice from before the restore said the opposite.
+/// Notifies a webhook of the node's state, because its last notice from before the restore may have said the
+/// opposite. A memo can be a minute older than that notice, so a cordon is always repeated.
 fn announce(state: &FleetState, context: &mut Context<'_>, before: &Node, was_out: bool) {
     let node = state.nodes.get(before.id.as_str()).filter(|node| state.has_webhook(node));
     let unmoved = node.filter(|node| node.scheduling_state == before.scheduling_state);
@@ -188,9 +190,7 @@ fn announce(state: &FleetState, context: &mut Context<'_>, before: &Node, was_ou
         Some(SchedulingState::Active) if was_out => {
             (EventKind::NodeUncordoned, "nothing keeps the node out of service after the restore")
         }
-        Some(SchedulingState::Cordoned) if !was_out => {
-            (EventKind::NodeCordoned, &*before.scheduling_reason)
-        }
+        Some(SchedulingState::Cordoned) => (EventKind::NodeCordoned, &*before.scheduling_reason),
         _ => return,
     };
     context.emit(Event::new(kind, Subject::Node(before.id.as_str())).reason(reason));

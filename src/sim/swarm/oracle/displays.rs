@@ -117,7 +117,7 @@ impl Oracle {
             NodeState::Unhealthy if is_flawless(machine) => "never had a fault",
             NodeState::Drained if has_job() => "runs a job",
             _ if is_usable && !is_alive => "sends no heartbeats",
-            // Only its agent can tell a restored fleet of a fault.
+            // Only its agent can report a fault to a restored fleet.
             _ if fleet.node(&machine.id).is_some_and(|node| node.is_unconfirmed()) => return None,
             _ if state != NodeState::Unhealthy && has_reported_fault(machine) => "has a fault",
             // Cordons reach the workload system only while it responds.

@@ -3294,3 +3294,47 @@ events: [
   {at: 5206, target: 39, fault: {kind: dead-machine, fixed_by: replace}},
   {at: 5326, target: 39, command: {kind: restore, age: 660}},
   ]
+---
+# states-are-true: a restore makes a node a spare again, and its webhook is not notified
+seed: 500000039
+level: 5
+duration: 14400
+setup: {workloads: webhook, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 0, strict_resets: true, mute_webhook: true, job_gap: 60, pools: [{min_nodes: 3, nodes: 5, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}, {min_nodes: 5, nodes: 5, max_nodes: 8, spares: 2, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: predictive, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}], rack_size: 4}
+events: [
+  {at: 631, target: 28, command: {kind: restore, age: 120}},
+  {at: 641, target: 33, fault: {kind: bad-launches, defect: slow-boot, count: 1}},
+  ]
+---
+# outages-are-listed: a memo brings back a cordon that an operator has ended since the restore
+seed: 510000212
+level: 5
+duration: 14400
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 0, strict_resets: true, job_gap: 60, pools: [{min_nodes: 5, nodes: 9, max_nodes: 12, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null, external: {mode: cordon, replace: manual, selects: false}}], rack_size: 8}
+events: [
+  {at: 2143, target: 0, command: {kind: drain, lasts: 4800, deadline: null}},
+  {at: 6345, target: 18, command: {kind: restore, age: 1200}},
+  {at: 7160, target: 2, fault: {kind: dark-rack, lasts: 4800}},
+  ]
+---
+# safeguards-apply: lost nodes whose machines are gone count toward an external pool's disruption budget
+seed: 510000464
+level: 5
+duration: 14400
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 100, job_gap: 60, pools: [{min_nodes: 1, nodes: 7, max_nodes: 9, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: manual, selects: false}}], rack_size: 5}
+events: [
+  {at: 2600, target: 6, command: {kind: cordon, lasts: 300, work: null}},
+  {at: 2660, target: 6, fault: {kind: owner-scales, by: -3, announces: false}},
+  {at: 5087, target: 38, fault: {kind: owner-scales, by: 20, announces: true}},
+  {at: 5097, target: 38, fault: {kind: xid, code: 79, fixed_by: reboot}},
+  {at: 5881, target: 17, fault: {kind: xid, code: 54, fixed_by: repair-host}},
+  ]
+---
+# dry-runs-are-true: a scale-down keeps the cordoned machine that its dry run names
+seed: 510000827
+level: 5
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 0, job_gap: 600, pools: [{min_nodes: 1, nodes: 10, max_nodes: 12, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
+events: [
+  {at: 621, target: 19, command: {kind: cordon, lasts: 3600, work: null}},
+  {at: 741, target: 19, command: {kind: scale, by: -1}},
+  ]
