@@ -40,7 +40,9 @@ impl Liveness {
     #[doc(hidden)]
     pub fn healthy_nodes(&self, fleet: &FleetState, pool: &str, now: LogTime) -> u32 {
         let serving = fleet.nodes_in_pool(pool).filter(|node| fleet.is_serving(node));
-        let healthy = serving.filter(|node| !self.node_state(fleet, node, now).is_failed());
+        let healthy = serving.filter(|node| {
+            !node.is_unconfirmed() && !self.node_state(fleet, node, now).is_failed()
+        });
         u32::try_from(healthy.count()).unwrap_or(u32::MAX)
     }
 

@@ -51,6 +51,10 @@ pub fn termination_wait(fleet: &FleetState, instance: &Instance) -> String {
     let verb = if act.state() == State::Accepted { "finish" } else { "accept" };
     match act.answer.as_str() {
         "" => "the provider to confirm the termination".to_owned(),
+        answer if act.state() == State::Sent => format!(
+            "the provider to accept the termination or, if that is no longer wanted, to show the \
+             machine as running for 2 minutes; its last answer was: {answer}"
+        ),
         answer => format!("the provider to {verb} the termination; its last answer was: {answer}"),
     }
 }

@@ -16,8 +16,11 @@ pub(crate) async fn list_nodes(
     request: ListNodesRequest,
 ) -> Result<Answer<ListNodesResponse>, Status> {
     let status = known_enum::<NodeStatus>("status", request.status)?;
-    let states =
+    let mut states =
         request.states.iter().map(|name| state(name)).collect::<Result<BTreeSet<_>, _>>()?;
+    if states.contains(&NodeState::Silent) {
+        states.insert(NodeState::Unconfirmed);
+    }
     let view = call.view().await?;
     let now = call.api.watched_until(&view.fleet);
     let has_state = |node: &Node| {

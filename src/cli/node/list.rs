@@ -52,10 +52,15 @@ impl ListArguments {
             None => self.state.iter().any(|name| is_named(**state, name)),
         };
         let states: Vec<_> = NodeState::ALL.iter().filter(is_wanted).copied().collect();
+        // Replicas of 0.5 refuse the name `unconfirmed`. Later ones list those nodes with the silent ones.
+        let sent = |state: &NodeState| match state {
+            NodeState::Unconfirmed => NodeState::Silent,
+            other => *other,
+        };
         let request = api::ListNodesRequest {
             provider: self.provider.unwrap_or_default(),
             region: self.region.unwrap_or_default(),
-            states: states.iter().map(ToString::to_string).collect(),
+            states: states.iter().map(|state| sent(state).to_string()).collect(),
             pool: self.pool.unwrap_or_default(),
             ..Default::default()
         };
@@ -63,6 +68,7 @@ impl ListArguments {
         if let Some(warning) = warning {
             invocation.printer.note(&format!("warning: {warning}"));
         }
+        nodes.retain(|node| states.is_empty() || states.contains(&NodeState::of_info(node)));
         nodes.retain(|node| self.zone.as_ref().is_none_or(|zone| node.zone == *zone));
         nodes.retain(|node| self.status.as_ref().is_none_or(|name| has_status(node, name)));
         print(&nodes, invocation)

@@ -65,7 +65,7 @@ impl Acts {
         after.advance(record.state(), &record.answer, leader.now_ms());
         if !fleet.records_machines() {
             self.0.lock().acts.insert(instance.id.clone(), (instance.state_since, after));
-        } else if after != before || !record.jobs.is_empty() {
+        } else if after != before || record.is_request {
             let record = RecordAct { instance_id: instance.id.to_string(), ..record };
             drop(fleet);
             leader.check_lease().map_err(|error| error.to_string())?;

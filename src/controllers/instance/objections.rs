@@ -8,16 +8,19 @@ use crate::scheduler::schedulers::Schedulers;
 /// For how long the checks that preceded a termination still count, in milliseconds.
 const CHECKED_MS: u64 = 10_000;
 
+/// How long a pool waits for the outcome of an unclear request, in milliseconds. The terminator needs
+/// two minutes to find that it had no effect.
+const SETTLED_MS: u64 = 180_000;
+
 const NEEDED: &str = "the pool needs the machine again";
 
 /// Counts the machines that a pool gets back if it needs them, because the provider has not accepted
 /// their termination.
 pub(super) fn returning(fleet: &FleetState, pool: &str) -> u32 {
-    let is_refused = |act: &Act| {
-        let is_retry = act.state() == State::Sent
-            && !act.answer.is_empty()
-            && fleet.log_time_ms() <= act.since_ms.saturating_add(CHECKED_MS);
-        act.state() == State::Refused || is_retry
+    let may_return = |act: &Act| match act.state() {
+        State::Refused => true,
+        State::Sent => fleet.log_time_ms() <= act.since_ms.saturating_add(SETTLED_MS),
+        State::Wanted | State::Accepted => false,
     };
     let is_surplus = |one: &Instance| {
         let operation = fleet.node_being_terminated(one).and_then(|node| node.operation());
@@ -26,7 +29,7 @@ pub(super) fn returning(fleet: &FleetState, pool: &str) -> u32 {
     };
     let all = fleet.instances_in_state(InstanceState::Terminating).filter(|one| {
         one.pool.as_str() == pool
-            && one.logged_act().is_some_and(is_refused)
+            && one.logged_act().is_some_and(may_return)
             && is_surplus(one)
             && is_needed(fleet, one)
     });

@@ -130,7 +130,7 @@ impl TerminationCall {
     async fn announce(&self, is_under_way: bool) -> Result<Option<(Permit, Clearance)>, String> {
         let Some((_, clearance)) = self.permit(is_under_way) else { return Ok(None) };
         let jobs = if is_under_way { Vec::new() } else { clearance.jobs().to_vec() };
-        let sent = RecordAct { jobs, ..progress(State::Sent, "") };
+        let sent = RecordAct { jobs, is_request: !is_under_way, ..progress(State::Sent, "") };
         self.acts.record(&self.leader, &self.instance, sent).await?;
         self.leader.check_lease().map_err(|error| error.to_string())?;
         Ok(self.permit(is_under_way))

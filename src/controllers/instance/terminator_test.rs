@@ -250,6 +250,31 @@ async fn next_leader_takes_back_a_refused_termination_if_the_pool_needs_the_mach
 }
 
 #[tokio::test(flavor = "current_thread")]
+async fn pool_that_needs_a_machine_again_waits_three_minutes_for_an_unclear_termination() {
+    let (world, _) = refused_surplus().await;
+    let scale = |target| {
+        let pool = "a".to_owned();
+        world.accept(Kind::ScalePool(navarch_proto::fleet::ScalePool {
+            pool,
+            target,
+            ..Default::default()
+        }));
+        crate::instance::launch::shortage::is_any(&world.fleet())
+    };
+    let (instance_id, is_request) = ("i1".to_owned(), true);
+    let sent =
+        navarch_proto::fleet::RecordAct { instance_id, is_request, ..progress(State::Sent, "") };
+    for _ in 0..2 {
+        world.advance(600).await;
+        world.accept(Kind::RecordAct(sent.clone()));
+    }
+    world.advance(170).await;
+    assert!(!scale(1));
+    world.advance(20).await;
+    assert!(scale(1));
+}
+
+#[tokio::test(flavor = "current_thread")]
 async fn termination_without_a_clear_answer_cannot_be_taken_back() {
     let (world, mut terminator) = refused_surplus().await;
     world.cloud().script_lookups([Some(MachineState::Running)]);

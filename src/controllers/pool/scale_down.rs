@@ -103,13 +103,15 @@ impl ScaleDown {
         let is_held = |one: &Instance| self.is_held(fleet, one, now_ms);
         let occupation = |one: &Instance| {
             let by_scheduler = view.map_or(Occupation::Idle, |view| view.occupation(fleet, one));
-            // A machine that an operator cordoned before `pool scale` goes first, as the dry run says.
-            let is_chosen = by_scheduler == Occupation::CordonedByOthers
-                && fleet.node_of_instance(one.id.as_str()).is_some_and(|node| {
-                    node.operator_hold().is_some()
-                        || matches!(node.scheduling_state, SchedulingState::Draining(_))
-                });
-            let by_scheduler = if is_chosen { Occupation::NotReady } else { by_scheduler };
+            // A machine that an operator drained or cordoned before `pool scale` keeps its place in the dry run.
+            let node = fleet.node_of_instance(one.id.as_str());
+            let by_scheduler = match node.filter(|_| by_scheduler == Occupation::CordonedByOthers) {
+                Some(node) if matches!(node.scheduling_state, SchedulingState::Draining(_)) => {
+                    Occupation::NotReady
+                }
+                Some(node) if node.operator_hold().is_some() => Occupation::Idle,
+                _ => by_scheduler,
+            };
             match plan.has_active_processes(one) {
                 Some(true) => by_scheduler.max(Occupation::Busy),
                 Some(false) => by_scheduler.max(Occupation::Serving),

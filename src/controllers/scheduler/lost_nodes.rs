@@ -113,13 +113,19 @@ impl SchedulerView {
     }
 
     /// Returns what protects the work of a scheduler node, whose silence is recorded under `key`.
-    fn protection_of_work(&self, seen: &SchedulerNode, key: &str) -> Option<Protection> {
+    /// The silence cannot be older than `contact_ms`, even if the scheduler was down at that time.
+    fn protection_of_work(
+        &self,
+        seen: &SchedulerNode,
+        key: &str,
+        contact_ms: u64,
+    ) -> Option<Protection> {
         let (scheduler, work) = (self.name, describe_work(&seen.work));
         if seen.is_responding {
             return Some(Protection::Busy { scheduler, work });
         }
         let since_ms = self.unresponsive_since_ms.get(key).copied().unwrap_or(self.at_ms);
-        (self.at_ms < since_ms.saturating_add(WORK_ENDS_WITHIN_MS))
+        (self.at_ms < since_ms.max(contact_ms).saturating_add(WORK_ENDS_WITHIN_MS))
             .then_some(Protection::WorkEnding { scheduler, work })
     }
 
@@ -131,7 +137,7 @@ impl SchedulerView {
         };
         let is_cordoned = seen.cordoned_by_us.is_some() || seen.cordoned_by_others.is_some();
         match seen.work.is_empty() {
-            false => self.protection_of_work(seen, id),
+            false => self.protection_of_work(seen, id, fleet.last_contact(node).as_ms()),
             true => (seen.is_responding && !is_cordoned && is_acted_on(fleet, node))
                 .then_some(Protection::NotCordoned { scheduler }),
         }
@@ -185,7 +191,8 @@ impl Schedulers {
             SchedulerAnswer::Fresh(view) => view,
         };
         let mut named = view.unmatched_busy_named(names);
-        let protection = named.find_map(|seen| view.protection_of_work(seen, &unmatched_key(seen)));
+        let protection =
+            named.find_map(|seen| view.protection_of_work(seen, &unmatched_key(seen), 0));
         protection.map(|one| one.to_string())
     }
 

@@ -115,7 +115,8 @@ impl FleetState {
     }
 
     /// Returns the time of the node's last logged heartbeat or registration.
-    pub(crate) fn last_contact(&self, node: &Node) -> LogTime {
+    #[doc(hidden)]
+    pub fn last_contact(&self, node: &Node) -> LogTime {
         let seen = self.nodes.last_seen(node.number).map(|seen| seen.at);
         seen.unwrap_or_default().max(node.registered_at)
     }

@@ -48,7 +48,7 @@ pub(super) fn explain(
         findings.push(finding("unanswered", timeout));
     }
     if let Some(node) = fleet.node_of_instance(instance.id.as_str()) {
-        findings.push(finding("node", format!("{}, {}", node.id, node.scheduling_state)));
+        findings.push(finding("node", format!("{}, {}", node.id, fleet.node_state(node, false))));
     }
     if let Some(listing) = instance.listing.filter(|_| instance.is_stopped()) {
         let bill = if listing.is_free { ", and does not bill it" } else { "" };

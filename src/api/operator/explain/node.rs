@@ -119,7 +119,17 @@ fn why(fleet: &FleetState, node: &Node, is_overdue: bool, now: LogTime) -> Strin
         let outage = fleet.is_in_outage(node).then(|| IN_OUTAGE.to_owned());
         let is_unjudged = fleet.stopped_by(node, now).is_some() || is_overdue;
         let unjudged = is_unjudged.then(|| liveness(fleet, node, is_overdue, now));
-        outage.or(operation).or(condition).or(hold).or(unjudged).or_else(|| coverage::summary(node))
+        let unconfirmed = node.is_unconfirmed().then(|| {
+            "its agent has not confirmed the restored snapshot's record, which may lack a fault"
+                .to_owned()
+        });
+        outage
+            .or(operation)
+            .or(condition)
+            .or(hold)
+            .or(unjudged)
+            .or(unconfirmed)
+            .or_else(|| coverage::summary(node))
     };
     is_active.then(remark).flatten().unwrap_or_else(|| {
         match node.reason() {

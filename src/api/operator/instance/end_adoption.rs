@@ -63,8 +63,12 @@ fn forecast(api: &Api, fleet: &FleetState) -> EndAdoptionResponse {
     message.silent_nodes = silent.map(|node| node.id.to_string()).collect();
     message.objections = objections(api);
     let unconfirmed = fleet.tracked_nodes().filter(|node| node.is_unconfirmed());
-    let running = unconfirmed.filter(|node| api.liveness.of(node.number).seen_ms > 0);
-    message.unconfirmed_nodes = running.map(|node| node.id.to_string()).collect();
+    let running: Vec<&Node> = unconfirmed
+        .map(|node| &**node)
+        .filter(|node| api.liveness.of(node.number).seen_ms > 0)
+        .collect();
+    message.objections.extend(restored_faults(fleet, &running));
+    message.unconfirmed_nodes = running.iter().map(|node| node.id.to_string()).collect();
     message.uncordons = uncordons(fleet);
     let now = api.store.log_time();
     message.disruptions = fleet.nodes().filter_map(|node| disruption(fleet, node, now)).collect();
@@ -85,6 +89,27 @@ fn forecast(api: &Api, fleet: &FleetState) -> EndAdoptionResponse {
         message.recently_faulty_nodes = recently_faulty(fleet, at, now);
     }
     message
+}
+
+/// Objects to the repair of faults that only the snapshot shows. A scheduler's cordon would show that
+/// such a fault has lasted, so the adopter judges the nodes that have one.
+pub(crate) fn restored_faults(fleet: &FleetState, unconfirmed: &[&Node]) -> Option<String> {
+    let is_doubtful = |node: &&&Node| {
+        !fleet.has_scheduler(node)
+            && node.shows_snapshot()
+            && node.maintenance_since().is_none()
+            && fleet.mode_of(node) == Mode::Repair
+            && node.faults().any(|fault| fault.event.is_some())
+    };
+    let nodes: Vec<_> = unconfirmed.iter().filter(is_doubtful).map(|node| &node.id).collect();
+    (!nodes.is_empty()).then(|| {
+        format!(
+            "Navarch would repair faults from the snapshot, although the agents cannot report \
+             whether that was done since: {}; run `navarch uncordon NODE --clear-faults` for a \
+             repaired node, and `navarch cordon NODE` for any other",
+            navarch_fleet::some_of(nodes, 20)
+        )
+    })
 }
 
 /// Returns the nodes whose uncordon a webhook gets once adopt mode ends.
@@ -149,7 +174,10 @@ pub(crate) fn disruption(fleet: &FleetState, node: &Node, now: LogTime) -> Optio
     }
     let operation = node
         .operation()
-        .filter(|one| one.goal.ends_work() && fleet.mode_of(node) == Mode::Repair)?;
+        .filter(|one| one.goal.ends_work() && fleet.mode_of(node) == Mode::Repair)
+        .filter(|one| {
+            one.cause != navarch_fleet::Cause::Fault || node.maintenance_since().is_none()
+        })?;
     let Operation { id, cause, goal, .. } = operation;
     (*goal != Step::Terminate).then(|| format!("{}: {goal} by operation {id} ({cause})", node.id))
 }

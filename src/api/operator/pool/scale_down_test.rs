@@ -18,7 +18,7 @@ use super::{pause_pool::overdue_drains, scale_pool::outlook};
 use crate::operator::{
     explain::explain_pool,
     instance::{
-        end_adoption::{disruption, recently_faulty},
+        end_adoption::{disruption, recently_faulty, restored_faults},
         held_machines_test::{accept, apply, fleet, spec},
     },
 };
@@ -281,4 +281,32 @@ async fn end_of_adoption_names_the_usable_nodes_that_had_a_fault_in_the_week_bef
     assert_eq!(recently_faulty(&fleet, now, now), ["m1: nvlink (inc-1)"]);
     let later = now.plus_ms(8 * 24 * 3_600_000);
     assert_eq!(recently_faulty(&fleet, later, later), [""; 0]);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn end_of_adoption_objects_to_an_unconfirmed_xid_until_its_node_is_cordoned() {
+    use navarch_proto::{
+        api::{DecidingEvent, HealthStatus},
+        fleet::RecordVerdict,
+    };
+    let (store, status) = (fleet(), HealthStatus::Unhealthy.into());
+    let verdict = RecordVerdict {
+        node_id: "m1".to_owned(),
+        node_incarnation: 1,
+        policy_revision: store.view().fleet.policy_revision(),
+        verdict: status,
+        events: status,
+        rule: "fatal-xid".to_owned(),
+        deciding_event: Some(DecidingEvent { code: 79, ..Default::default() }),
+        ..RecordVerdict::default()
+    };
+    accept(&store, Kind::RecordVerdict(verdict));
+    restore(&store);
+    let objection = || {
+        let fleet = store.view().fleet;
+        restored_faults(&fleet, &["m1", "m2"].map(|id| &**fleet.node(id).unwrap()))
+    };
+    assert!(objection().unwrap().contains("since: m1; run"));
+    accept(&store, Kind::CordonNode(CordonNode { node_id: "m1".to_owned(), ..Default::default() }));
+    assert_eq!(objection(), None);
 }

@@ -98,7 +98,8 @@ fn render_forecast(forecast: &api::EndAdoptionResponse, screen: Screen) -> Strin
     };
     let at = forecast.snapshot_time.map_or("the snapshot".to_owned(), |at| at.to_string());
     let unconfirmed = format!(
-        "Nodes whose agents cannot report what happened after {at}, or have not yet.\nTheir records count as current from now on, so cordon each that has had a fault since:"
+        "Nodes whose agents cannot report what happened after {at}, or have not yet.\n\
+         Their records count as current from now on, so cordon each that has had a fault since:"
     );
     let sections: [(&str, _); _] = [
         ("Due to be terminated:", &forecast.terminations),

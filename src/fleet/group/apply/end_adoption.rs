@@ -4,7 +4,7 @@ use crate::{
     event::{Context, Event, EventKind, Subject},
     ids::InstanceId,
     instance::state::InstanceState,
-    machine::apply::confirmation,
+    machine::apply::{acts, confirmation},
     outcome::Refusal,
     replay::feature::Feature,
     state::FleetState,
@@ -40,6 +40,10 @@ pub(crate) fn apply(
     }
     if state.supports(Feature::Operations) {
         forget_outdated_cordons(state, adoption.restored_ms);
+    }
+    if state.records_machines() {
+        // Nothing has checked them in adopt mode, so their time starts now.
+        acts::doubt_terminations(state);
     }
     confirmation::resume(state, context);
     Ok(Accepted::default())

@@ -74,6 +74,9 @@ fn of_instance(
         Act { host: truncated(&proposal.host, MAX_ID_BYTES).to_owned(), ..instance.act() };
     let answer = truncated(&proposal.answer, MAX_REASON_BYTES);
     act.advance(proposal.state(), answer, context.now.as_ms());
+    if proposal.is_request && act.state() == State::Sent {
+        act.since_ms = context.now.as_ms();
+    }
     state.instances.update(id, |record| record.act = Some(Arc::new(act)));
     let node = state.node_of_instance(id).filter(|_| !proposal.jobs.is_empty()).cloned();
     if let Some(node) = node {
@@ -154,6 +157,9 @@ pub(crate) fn doubt_terminations(state: &mut FleetState) {
     for instance in pending.collect::<Vec<_>>() {
         let mut act = instance.act();
         act.advance(State::Sent, "", state.log_time.as_ms());
+        if act.state() == State::Sent {
+            act.since_ms = state.log_time.as_ms();
+        }
         state.instances.update(instance.id.as_str(), |record| record.act = Some(Arc::new(act)));
     }
 }

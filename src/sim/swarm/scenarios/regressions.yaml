@@ -3338,3 +3338,33 @@ events: [
   {at: 621, target: 19, command: {kind: cordon, lasts: 3600, work: null}},
   {at: 741, target: 19, command: {kind: scale, by: -1}},
   ]
+---
+# jobs-survive: the wait for the job of a lost node counts from a silence that ended while the scheduler was down
+seed: 530000266
+level: 4
+duration: 14400
+rises_at: 3993
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, strict_resets: true, job_gap: 600, pools: [{min_nodes: 1, nodes: 4, max_nodes: 5, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 3, max_nodes: 3, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}]}
+events: [
+  {at: 0, target: 0, fault: {kind: jobs, count: 8}},
+  {at: 0, target: 1, fault: {kind: jobs, count: 6}},
+  {at: 2705, target: 14, fault: {kind: unplaceable-jobs, count: 1, lasts: 3600, is_evident: false}},
+  {at: 3338, target: 0, fault: {kind: jobs, count: 3}},
+  {at: 5571, target: 11, fault: {kind: partition, lasts: 120}},
+  {at: 5687, target: 10, fault: {kind: scheduler-outage, lasts: 420}},
+  {at: 5718, target: 19, fault: {kind: partition, lasts: 2400}},
+  ]
+---
+# dry-runs-are-true: a cordoned machine is removed before one with a full disk
+seed: 530000072
+level: 5
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: false, agent_repairs: false, blind_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 1, nodes: 12, max_nodes: 12, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 2, nodes: 3, max_nodes: 3, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], rack_size: 8}
+events: [
+  {at: 720, target: 0, fault: {kind: orphan, has_agent: false}},
+  {at: 1261, target: 10, fault: {kind: dead-machine, fixed_by: reboot}},
+  {at: 1621, target: 10, fault: {kind: dead-machine, fixed_by: replace}},
+  {at: 2411, target: 29, fault: {kind: full-disk, lasts: 1800}},
+  {at: 3322, target: 16, command: {kind: cordon, lasts: 3600, work: null}},
+  {at: 3442, target: 16, command: {kind: scale, by: -1}},
+  ]
