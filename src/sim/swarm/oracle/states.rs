@@ -385,11 +385,20 @@ fn is_short(world: &World, fleet: &FleetState, pool: usize) -> Option<Finding> {
         |one: &&Machine| !one.is_sound(now) || now < one.faulty_at.max(one.silent_at) + HOUR;
     let may_lack_budget =
         has_losses(world, pool) || world.members(pool).filter(is_troubled).count() > 1;
+    // Without a scheduler, nothing shows that the job of a silent machine has ended. Its owner wants it
+    // kept, and the payer wants no substitute beyond `max_nodes`.
+    let is_full = world.members(pool).count() >= setup.max_nodes as usize;
+    let may_have_job = |one: &Machine| {
+        !world.has_scheduler()
+            && !one.has_live_agent(now)
+            && (one.reported_process || one.has_blind_agent)
+    };
     let is_accounted_for = |machine: &&Machine| {
         let is_broken = !machine.is_sound(now) || is_interrupted(machine, now);
         let is_kept = !setup.auto_replace
             || may_lack_budget
             || machine.job.is_some()
+            || (is_full && may_have_job(machine))
             || machine.up_at > now
             || machine.attempts_not_run > 0
             || is_interrupted(machine, now)
