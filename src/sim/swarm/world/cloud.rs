@@ -236,7 +236,14 @@ impl Provider for SharedWorld {
         let is_down = |number: usize| world.machines[number].up_at > world.now;
         match world.number_of(id).is_some_and(is_down) {
             true => Ok(Restart::Begun),
-            false => world.reboot(id, Act::Repair(Remedy::RepairHost), 20 * MINUTE),
+            false => {
+                // The boot of a machine that was silent already is no evidence of this repair.
+                let (now, number) = (world.now, world.number_of(id));
+                if let Some(one) = number.map(|number| &mut world.machines[number]) {
+                    one.is_fixed_unseen |= !one.has_live_agent(now) && !one.faults.is_empty();
+                }
+                world.reboot(id, Act::Repair(Remedy::RepairHost), 20 * MINUTE)
+            }
         }
     }
 
