@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use navarch_cluster::{Replica, ReplicaConfig};
+use navarch_cluster::{Replica, ReplicaConfig, StorageKind};
 use navarch_config::BackupConfig;
 use navarch_controllers::{EarlierBackup, FindEarlierBackup};
 use navarch_fleet::FleetState;
@@ -87,7 +87,9 @@ pub(super) fn add(
             outcomes: Arc::clone(&outcomes),
         }
     };
-    store.back_up_before_raises(Box::new(parts.clone()));
+    if matches!(host.storage, StorageKind::Sled) {
+        store.back_up_before_raises(Box::new(parts.clone()));
+    }
     if !is_scheduled {
         return controllers;
     }

@@ -65,7 +65,11 @@ impl FleetStore {
 
     async fn back_up(&self) -> Result<(), ProposeError> {
         let fleet = self.view().fleet;
-        let is_new = fleet.spec().is_none() && fleet.node_count() == 0;
+        // A new group can get its configuration before its last level, and has nothing to roll back to.
+        let has_one_build = |next: NextLevel| !next.builds.is_empty() && next.due_ms() == 0;
+        let is_new = fleet.node_count() == 0
+            && (fleet.spec().is_none()
+                || (fleet.restored_ms() == 0 && has_one_build(self.next_level().await)));
         let Some(target) = self.backup_target.get().filter(|_| !is_new) else { return Ok(()) };
         let (parts, level) = (target(&fleet), fleet.level());
         match parts.save(&self.clock, self.log_time_ms(), Some(level)).await {
