@@ -111,6 +111,7 @@ async fn agent_reports_health_checks_immediately_after_acknowledging_a_repair_co
     let state = script.lock();
     let last = |method| state.calls.iter().rposition(|call| call.method == method).unwrap();
     assert!(last("AckCommand") < last("ReportHealth"));
+    assert_eq!(state.begun, ["c1"]);
 }
 
 #[tokio::test]

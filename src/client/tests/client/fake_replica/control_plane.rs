@@ -189,6 +189,11 @@ impl ControlPlaneService for Service {
         let request = request.into_inner();
         {
             let mut state = self.script.lock();
+            if request.has_begun {
+                state.begun.push(request.command_id);
+                drop(state);
+                return self.answer(AckCommandResponse { acknowledged: true });
+            }
             if state.lose_acknowledgements > 0 {
                 state.lose_acknowledgements -= 1;
                 return Err(Status::internal("lost"));

@@ -63,6 +63,8 @@ pub struct State {
     pub acknowledged: Vec<(String, i32, String, String)>,
     /// IDs of the acknowledged commands that could not run.
     pub could_not_run: Vec<String>,
+    /// IDs of the commands whose repair has begun.
+    pub begun: Vec<String>,
     /// Number of upcoming acknowledgments that fail without taking effect.
     pub lose_acknowledgements: usize,
     /// If set, the number of command polls that succeed before polls start to fail.
