@@ -17,8 +17,9 @@ use crate::{
     operation::{
         apply::lifecycle::{edit, settle},
         codec::from_condition,
-        hold::OperatorHold,
+        hold::{HoldOwner, OperatorHold},
         lifecycle::Lifecycle,
+        model::OperationId,
     },
     outcome::Refusal,
     proposal::shared,
@@ -174,8 +175,12 @@ fn catch_up_hold(lifecycle: &mut Lifecycle, memo: &NodeMemo, snapshot_at: LogTim
         (None, Some(later)) if snapshot_at.as_ms() < later.since_ms => {
             let since = LogTime::from_ms(later.since_ms).min(now);
             let hold = OperatorHold::cordon(&later.actor, &later.reason, since);
+            // A failed attempt stays a problem, although its record is lost and its ID may be used again.
+            let is_attempt = (later.operation_id, later.rollout_id) != (0, 0);
+            let owner =
+                if is_attempt { HoldOwner::Operation(OperationId(u64::MAX)) } else { hold.owner };
             lifecycle.hold =
-                Some(OperatorHold { until: LogTime::optional(later.until_ms), ..hold });
+                Some(OperatorHold { until: LogTime::optional(later.until_ms), owner, ..hold });
         }
         (None, _) => {}
     }

@@ -3368,3 +3368,13 @@ events: [
   {at: 3322, target: 16, command: {kind: cordon, lasts: 3600, work: null}},
   {at: 3442, target: 16, command: {kind: scale, by: -1}},
   ]
+---
+# outages-are-listed: after a restore, the cordon of a failed manual repair returns without its problem
+seed: 540003183
+level: 5
+duration: 14400
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 0, strict_resets: true, job_gap: 3600, pools: [{min_nodes: 4, nodes: 7, max_nodes: 8, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: queue, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 600}]}
+events: [
+  {at: 3298, target: 1, command: {kind: repair, action: reset-gpu}},
+  {at: 3461, target: 9, command: {kind: restore, age: 840}},
+  ]
