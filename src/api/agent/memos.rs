@@ -29,9 +29,7 @@ pub(super) fn after_report(fleet: &FleetState, request: &ReportHealthRequest) ->
     let is_due = match (&memo, node.is_unconfirmed()) {
         (Some(_), true) => !request.results.is_empty() || has_no_checks(fleet),
         (None, true) => fleet.adoption().is_none(),
-        (Some(memo), false) => {
-            !memo.conditions.is_empty() && memo.version?.restored_ms < fleet.restored_ms()
-        }
+        (Some(memo), false) => memo.version?.restored_ms < fleet.restored_ms(),
         (None, false) => false,
     };
     is_due.then(|| Kind::ConfirmNode(ConfirmNode { node_id: request.node_id.clone(), memo }))

@@ -87,8 +87,10 @@ pub(crate) fn confirm(
         edit(state, id, |lifecycle| add_conditions(lifecycle, memo, context.now));
     }
     follow_conditions(state, context, &node);
-    if record.is_some() {
-        announce(state, context, &node, newer.is_some_and(|(memo, _)| memo.was_out));
+    // A node that was silent throughout adopt mode may have been cordoned as lost after its last memo.
+    let was_silent = memo.is_some() && record.is_none_or(|one| one.resumed_ms > 0);
+    if record.is_some() || was_silent {
+        announce(state, context, &node, was_silent || newer.is_some_and(|(memo, _)| memo.was_out));
     }
     Ok(shared::accepted_node(state, id))
 }

@@ -42,3 +42,91 @@ events: [
   {at: 1600, target: 37, command: {kind: drain, lasts: 3600, deadline: null}},
   {at: 4174, target: 16, fault: {kind: stray-job, lasts: 600, listed_after: null}},
   ]
+---
+# dry-runs-are-true: a machine that the dry run names becomes a missing spare, and another one is removed
+seed: 540002941
+level: 5
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 5, nodes: 10, max_nodes: 12, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: true, drain_deadline: 600}], site: {boot_minutes: 5, zones: [0, 5, 30], falls_back: true}}
+events: [
+  {at: 610, target: 0, command: {kind: set-spares, spares: 2}},
+  {at: 2058, target: 24, fault: {kind: wrong-termination}},
+  {at: 2744, target: 4, command: {kind: drain, lasts: 3600, deadline: null}},
+  {at: 2864, target: 4, command: {kind: scale, by: -2}},
+  ]
+---
+# pages-are-needed: full disks count toward a breaker, which then pages
+seed: 540004461
+level: 5
+duration: 14400
+setup: {workloads: webhook, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 0, job_gap: 60, pools: [{min_nodes: 2, nodes: 4, max_nodes: 5, spares: 0, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600, external: {mode: repair, replace: manual, selects: false}}, {min_nodes: 1, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: cordon, replace: manual, selects: false}}], site: {boot_minutes: 25, zones: [0, 4, 27], falls_back: false}}
+events: [
+  {at: 2540, target: 5, fault: {kind: full-disk, lasts: 1800}},
+  {at: 2548, target: 7, fault: {kind: full-disk, lasts: 1800}},
+  {at: 2947, target: 6, fault: {kind: xid, code: 119, fixed_by: reset-gpu}},
+  ]
+---
+# machines-are-used: an XID stays although the machine's owner has repaired and rebooted it
+seed: 540003190
+level: 5
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 0, shared_nodes: true, resets_one_gpu: true, job_gap: 3600, pools: [{min_nodes: 5, nodes: 5, max_nodes: 6, spares: 1, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: observe, replace: label, selects: false}}, {min_nodes: 1, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null, external: {mode: cordon, replace: label, selects: true}}]}
+events: [
+  {at: 770, target: 0, fault: {kind: owner-scales, by: -20, announces: false}},
+  {at: 3868, target: 37, command: {kind: set-mode, mode: repair}},
+  {at: 3868, target: 37, fault: {kind: stopped-machine}},
+  {at: 4114, target: 22, fault: {kind: xid, code: 54, fixed_by: repair-host}},
+  {at: 4398, target: 37, command: {kind: restore, age: 660}},
+  {at: 4960, target: 37, fault: {kind: dead-machine, fixed_by: reboot}},
+  ]
+---
+# machines-are-used: a pool of Go daemons takes hours to shrink
+seed: 540007671
+level: 5
+duration: 14400
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 1, nodes: 30, max_nodes: 30, spares: 0, auto_replace: false, repairs: [], preflight: burn-in, reserved: false, autoscaling: scheduled, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}]}
+events: [
+  {at: 804, target: 26, command: {kind: restore, age: 780}},
+  {at: 1768, target: 26, command: {kind: terminate, deadline: 3600}},
+  {at: 2061, target: 28, command: {kind: scale, by: -1}},
+  {at: 3817, target: 16, fault: {kind: notice, notice: reclaim, lead: 120, withdrawn_after: null}},
+  ]
+---
+# operations-progress: a repair that waits for a silent node behind a breaker is not listed
+seed: 540002588
+level: 5
+duration: 14400
+setup: {workloads: webhook, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 0, strict_resets: true, job_gap: 60, pools: [{min_nodes: 3, nodes: 5, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null}, {min_nodes: 1, nodes: 4, max_nodes: 7, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: scheduled, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}], rack_size: 5}
+events: [
+  {at: 600, target: 0, fault: {kind: failing-check, lasts: null, fixed_by: repair-host}},
+  {at: 960, target: 0, command: {kind: pause, lasts: 1200}},
+  {at: 1450, target: 2, command: {kind: scale, by: -1}},
+  {at: 1600, target: 0, fault: {kind: notice, notice: reclaim, lead: 120, withdrawn_after: null}},
+  {at: 1650, target: 0, fault: {kind: xid, code: 48, fixed_by: reset-gpu}},
+  {at: 2100, target: 0, command: {kind: set-drain-deadline, deadline: 5400}},
+  {at: 6628, target: 38, fault: {kind: dark-rack, lasts: 4800}},
+  ]
+---
+# waits-are-alerted: a scale-down that takes over a drain restarts the delay of its alert
+seed: 540009196
+level: 4
+duration: 14400
+rises_at: 3848
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 0, strict_resets: true, job_gap: 3600, pools: [{min_nodes: 1, nodes: 18, max_nodes: 18, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 5400}]}
+events: [
+  {at: 600, target: 0, fault: {kind: cpu-job}},
+  {at: 720, target: 0, command: {kind: drain, lasts: 4800, deadline: null}},
+  {at: 3645, target: 39, command: {kind: scale, by: -1}},
+  {at: 3652, target: 39, fault: {kind: leader-change}},
+  ]
+---
+# rollouts-progress: a rollout stalls without a listed cause after an external machine was reclaimed
+seed: 540004080
+level: 5
+duration: 14400
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 0, strict_resets: true, mute_webhook: true, job_gap: 3600, pools: [{min_nodes: 3, nodes: 5, max_nodes: 8, spares: 2, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: manual, selects: false}}, {min_nodes: 3, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 1610, target: 24, fault: {kind: xid, code: 48, fixed_by: reset-gpu}},
+  {at: 2401, target: 24, fault: {kind: notice, notice: reclaim, lead: 120, withdrawn_after: null}},
+  {at: 4198, target: 24, command: {kind: rollout, action: upgrade, max_unavailable: 4, max_surge: null, deadline: 300}},
+  ]

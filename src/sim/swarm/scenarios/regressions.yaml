@@ -3378,3 +3378,29 @@ events: [
   {at: 3298, target: 1, command: {kind: repair, action: reset-gpu}},
   {at: 3461, target: 9, command: {kind: restore, age: 840}},
   ]
+---
+# removals-are-not-failures: after a restore, a failed preflight check's cordon keeps a removed node listed
+seed: 540009325
+level: 5
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 0, strict_resets: true, shared_nodes: true, resets_one_gpu: true, job_gap: 600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: karpenter, selects: true}}, {min_nodes: 3, nodes: 5, max_nodes: 7, spares: 2, auto_replace: true, repairs: [repair-host], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: false, drain_deadline: 600}], site: {boot_minutes: 5, zones: [2, 6, 36], falls_back: false}}
+events: [
+  {at: 4314, target: 23, fault: {kind: bad-launches, defect: fails-preflight, count: 2}},
+  {at: 4378, target: 14, command: {kind: restore, age: 540}},
+  {at: 4408, target: 14, fault: {kind: owner-scales, by: 20, announces: false}},
+  {at: 5428, target: 14, fault: {kind: owner-scales, by: -20, announces: false}},
+  ]
+---
+# states-are-true: a node that was lost after the snapshot returns, and stays cordoned behind its webhook
+seed: 540009524
+level: 5
+duration: 14400
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 0, strict_resets: true, mute_webhook: true, job_gap: 3600, pools: [{min_nodes: 1, nodes: 8, max_nodes: 10, spares: 0, auto_replace: true, repairs: [reboot], preflight: burn-in, reserved: false, autoscaling: queue, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
+events: [
+  {at: 3481, target: 45, fault: {kind: launch-refusals, error: capacity, lasts: 2100}},
+  {at: 3969, target: 23, command: {kind: set-spares, spares: 1}},
+  {at: 3969, target: 23, fault: {kind: vanish}},
+  {at: 5629, target: 11, fault: {kind: notice, notice: maintenance, lead: 43200, withdrawn_after: null}},
+  {at: 5948, target: 9, command: {kind: restore, age: 1200}},
+  {at: 6138, target: 19, fault: {kind: dark-rack, lasts: 4800}},
+  ]
