@@ -13,7 +13,7 @@ use prost::Message as _;
 // The workspace's Cargo.toml explains this dependency.
 use regex as _;
 
-const FILES: [&str; 19] = [
+const FILES: [&str; 20] = [
     "navarch/control_plane.proto",
     "navarch/fabric.proto",
     "navarch/incident.proto",
@@ -25,6 +25,7 @@ const FILES: [&str; 19] = [
     "navarch/fleet/v1/fabric.proto",
     "navarch/fleet/v1/incident.proto",
     "navarch/fleet/v1/lifecycle.proto",
+    "navarch/fleet/v1/claim.proto",
     "navarch/fleet/v1/machine.proto",
     "navarch/fleet/v1/rollout.proto",
     "navarch/fleet/v1/proposal.proto",

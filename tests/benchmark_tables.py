@@ -53,8 +53,8 @@ class Results:
         (record,) = [one for one in self.report("failover")["measured"] if (one["system"], one["fault"], one["load"]) == (system, fault, load)]
         return record["first_write"]
 
-    def restart(self, scheduler: str) -> str:
-        return f"{float(self.find('restarts', rf'{scheduler}: .* median ([0-9.]+) s')):.0f} s"
+    def restart(self, scheduler: str, failure: str) -> str:
+        return f"{float(self.find('restarts', rf'{scheduler}: {failure}: .* median ([0-9.]+) s')):.0f} s"
 
     def cost(self, agents: int) -> tuple[float, float]:
         """Returns the cores and GiB of all replicas, scaled from the measured number of agents."""
@@ -116,9 +116,12 @@ def failover(results: Results) -> str:
     return table(header, [[label, *cells(fault)] for fault, label in FAULTS.items()], "failover")
 
 
+FAILURES = {"crash": "A GPU dies, and its job crashes", "hang": "A GPU dies, and its job hangs", "dead machine": "A machine dies"}
+
+
 def restarts(results: Results) -> str:
-    rows = [["Slurm, with a full queue", results.restart("slurm")], ["Kubernetes, with DRA and emulated kubelets", results.restart("kubernetes")]]
-    return table(["Scheduler", "From XID 79 until the job runs on the spare, median"], rows, "restarts")
+    rows = [[text, results.restart("slurm", failure), results.restart("kubernetes", failure)] for failure, text in FAILURES.items()]
+    return table(["Until the job runs on the spare, median", "Slurm, with a full queue", "Kubernetes, with DRA and emulated kubelets"], rows, "restarts")
 
 
 def fleet(results: Results) -> str:
@@ -163,7 +166,10 @@ def headlines(results: Results) -> str:
     count = results.report("agents")["agents"]
     (cores, memory), (own, other) = results.cost(count), (results.downtime(system, "kill", "idle")["p50_ms"] for system in ("navarch", "etcd"))
     rows = [
-        ["From a dead GPU until its job runs on a spare", f"{results.restart('slurm')} in Slurm, {results.restart('kubernetes')} in Kubernetes"],
+        *(
+            [f"{text}: until the job runs on a spare", f"{results.restart('slurm', failure)} in Slurm, {results.restart('kubernetes', failure)} in Kubernetes"]
+            for failure, text in FAILURES.items()
+        ),
         ["From killing the leader until the next acknowledged write", f"{own / 1e3:.2f} s (etcd: {other / 1e3:.2f} s)"],
         [f"{count:,} agents, each with its own TLS connection", f"{cores:.2g} cores and {memory:.2g} GiB for the three replicas together"],
         ["Durable writes, 64 clients", rate(64)],

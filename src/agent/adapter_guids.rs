@@ -13,14 +13,17 @@ const MAX_GUIDS: usize = 48;
 /// The read limit for a `node_guid` file. A GUID has 19 characters.
 const MAX_FILE_BYTES: u64 = 64;
 
+/// Parses a `node_guid` file. A virtual function without an assigned GUID reports all zeros.
+pub(crate) fn parse(text: &str) -> Option<u64> {
+    u64::from_str_radix(&text.trim().replace(':', ""), 16).ok().filter(|guid| *guid > 0)
+}
+
 /// Returns the node GUIDs of the InfiniBand adapters under `sys`, separated by commas.
 pub(super) fn read(sys: &Path) -> String {
     let adapters = fs::read_dir(sys.join("class/infiniband")).into_iter().flatten().flatten();
     let guids = adapters.filter_map(|adapter| {
         let file = fs::File::open(adapter.path().join("node_guid")).ok()?;
-        let text = io::read_to_string(file.take(MAX_FILE_BYTES)).ok()?;
-        // A virtual function without an assigned GUID reports all zeros.
-        u64::from_str_radix(&text.trim().replace(':', ""), 16).ok().filter(|guid| *guid > 0)
+        parse(&io::read_to_string(file.take(MAX_FILE_BYTES)).ok()?)
     });
     let guids = guids.collect::<BTreeSet<_>>().into_iter().take(MAX_GUIDS);
     guids.map(|guid| format!("{guid:016x}")).collect::<Vec<_>>().join(",")

@@ -7,7 +7,7 @@ use navarch_proto::{
 };
 
 use super::{
-    AgentConfig,
+    AgentConfig, closed_driver,
     gpu::{DriverFault, DriverFaultKind, GpuError, GpuProbe, XidWatch},
     kernel_log::LogWatch,
     shared::{Settings, Shared},
@@ -92,7 +92,12 @@ pub(super) async fn check_gpus(
 /// Runs every health check that the control plane has configured and returns the results.
 pub(super) async fn check_all(shared: &Shared, settings: &Settings) -> Vec<HealthCheckResult> {
     let source = shared.probe.source();
-    let gpus = check_gpus(&shared.probe, &shared.config, settings.gpus).await;
+    let is_closed = shared.closed_driver.is_closed();
+    let unknown = || (HealthStatus::Unknown, closed_driver::MESSAGE.to_owned());
+    let gpus = match is_closed {
+        true => GpuChecks { boot: unknown(), nvml: unknown(), report: None },
+        false => check_gpus(&shared.probe, &shared.config, settings.gpus).await,
+    };
     let (waiting, dropped) = shared.outbox.counts();
     let log = shared.kernel_log.watch();
     let view = XidView { driver: source.xid_watch(), log, waiting, dropped };
@@ -122,7 +127,7 @@ pub(super) async fn check_all(shared: &Shared, settings: &Settings) -> Vec<Healt
             details: details.into_iter().collect(),
         }
     });
-    checks.collect()
+    checks.chain(is_closed.then(closed_driver::note)).collect()
 }
 
 /// Returns the check result for a machine that has `found` GPUs, none of them for NVIDIA's driver.

@@ -49,7 +49,10 @@ impl Collector {
 
     fn poll(&mut self, shared: &Shared) -> EventBatch {
         let GpuEvents { mut events, dropped, readings } = shared.probe.source().take_news();
-        events.extend(readings.iter().flat_map(|reading| self.counters.read(reading)));
+        for reading in &readings {
+            events.extend(self.counters.first_errors(reading));
+            events.extend(self.counters.read(reading));
+        }
         evidence::note_counters(shared, readings);
         let counters = self.counters.take_changed();
         EventBatch { events, dropped, counters, ..EventBatch::by(EventSource::Driver) }

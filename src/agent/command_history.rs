@@ -85,6 +85,9 @@ struct Entry {
     /// not record this field.
     #[serde(default)]
     begun_ms: Option<u64>,
+    /// How often a later agent process has started the command again.
+    #[serde(default)]
+    restarts: u32,
 }
 
 impl CommandHistory {
@@ -127,15 +130,29 @@ impl CommandHistory {
         }
     }
 
+    /// Returns how often an interrupted command has been started again.
+    pub(super) fn restarts(&self, command_id: &str) -> u32 {
+        let entry = self.entries.iter().find(|entry| entry.command_id == command_id);
+        entry.map_or(0, |entry| entry.restarts)
+    }
+
     /// Records that a command is starting, and returns the time since it was first started. The
     /// in-memory history is updated even if the file cannot be written.
     pub(super) fn begin(&mut self, command_id: &str, now_ms: u64) -> io::Result<Duration> {
-        if let Some(entry) = self.entries.iter().find(|entry| entry.command_id == command_id) {
+        if let Some(entry) = self.entries.iter_mut().find(|entry| entry.command_id == command_id) {
             let elapsed_ms = entry.begun_ms.map_or(0, |begun_ms| now_ms.saturating_sub(begun_ms));
+            entry.restarts += 1;
+            // The count only bounds a crash loop, and the time matters more.
+            let _ = self.save();
             return Ok(Duration::from_millis(elapsed_ms));
         }
         let command_id = command_id.to_owned();
-        self.entries.push_back(Entry { command_id, outcome: None, begun_ms: Some(now_ms) });
+        self.entries.push_back(Entry {
+            command_id,
+            outcome: None,
+            begun_ms: Some(now_ms),
+            restarts: 0,
+        });
         while self.entries.len() > MAX_ENTRIES {
             self.entries.pop_front();
         }

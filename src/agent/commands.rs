@@ -4,7 +4,7 @@ use navarch_client::{Backoff, CallError, CallOptions, Failure, rpc::AckCommand};
 use navarch_proto::api::{AckCommandRequest, CommandResult, NodeCommand, NodeCommandType};
 
 use super::{
-    active_check,
+    active_check, closed_driver,
     command_history::{CommandHistory, CommandStatus, Outcome},
     polls::Poller,
     repair, rollout,
@@ -19,6 +19,8 @@ const BACKOFF_RANGE: (Duration, Duration) = (Duration::from_secs(1), Duration::f
 /// fail together, and their retries must not hit the other replicas simultaneously.
 const FAILURE_BACKOFF_RANGE: (Duration, Duration) =
     (Duration::from_secs(5), Duration::from_secs(30));
+/// How often a command that is safe to repeat is started again. It may be what ends the agent.
+const MAX_RESTARTS: u32 = 2;
 /// Time that an in-flight acknowledgment has to complete when the agent stops.
 const SHUTDOWN_GRACE: Duration = Duration::from_millis(1_500);
 
@@ -66,6 +68,7 @@ async fn execute_all(
         if shared.stop.is_cancelled() {
             return true;
         }
+        let _driver = closed_driver::keep_open(shared).await;
         let Some(outcome) = outcome(shared, history, &command).await else {
             return true;
         };
@@ -124,6 +127,10 @@ async fn outcome(
     let restarted = Box::pin(repair::after_restart(shared, command));
     if let Some(restarted) = shared.until_stopped(restarted).await? {
         return Some(restarted);
+    }
+    if history.restarts(id) >= MAX_RESTARTS && !rollout::is_wait(command) {
+        let text = "the agent exited each time that it ran this command; read the agent's log";
+        return Some(finish(history, id, Outcome::could_not_run(text)));
     }
     let elapsed = match history.begin(id, shared.clock.wall_ms()) {
         Ok(elapsed) => elapsed,

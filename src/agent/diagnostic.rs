@@ -1,6 +1,8 @@
 use std::{path::PathBuf, process::Stdio, str::FromStr, time::Duration};
 
+use navarch_agent_protocol::command_failure::last_words;
 use navarch_host::{Clock, ProgramEnd, run_program};
+use navarch_util::truncated;
 use thiserror::Error;
 use tokio::process::Command;
 
@@ -158,11 +160,16 @@ fn keep_both_ends(output: &mut Vec<u8>) {
 }
 
 fn outcome(ended: &ProgramEnd) -> Outcome {
+    /// How many bytes of the standard output stand in for an error message.
+    const MAX_WORDS: usize = 256;
     let text = |bytes: &[u8]| truncate(String::from_utf8_lossy(bytes).into_owned());
     let (status, output, error) = (ended.status, text(&ended.output), text(&ended.errors));
     match (status.success(), error.is_empty()) {
         (true, _) => Outcome { error, ..Outcome::succeeded(output) },
-        (false, true) => Outcome::exited(status.to_string(), output),
+        (false, true) => match last_words(&output).map(|words| truncated(words, MAX_WORDS)) {
+            Some(words) => Outcome::exited(format!("{status}: {words}"), output),
+            None => Outcome::exited(status.to_string(), output),
+        },
         (false, false) => Outcome::exited(format!("{status}: {error}"), output),
     }
 }

@@ -2,7 +2,7 @@
 
 use navarch_proto::api::{GpuMetrics, GpuProcesses, NodeCommand};
 
-use super::{repair::has_no_gpus, shared::Shared};
+use super::{closed_driver, repair::has_no_gpus, shared::Shared};
 
 /// The maximum number of processes that a heartbeat names.
 const MAX_NAMED: usize = 8;
@@ -23,6 +23,9 @@ pub(super) async fn report(
     let idle_seconds = shared.process_reports.idle_time(gpus, shared.clock.now()).as_secs();
     let users = match source.driver_fault() {
         _ if shared.is_resetting_gpus() => Err("the agent has released the GPU driver".to_owned()),
+        _ if shared.closed_driver.is_closed() => {
+            closed_driver::processes(shared).await.map_err(|error| error.to_string())
+        }
         Some(_) if has_no_gpus(shared, &NodeCommand::default()) => Ok(None),
         Some(_)
             if shared.probe.bus().needs_no_driver()

@@ -1,13 +1,14 @@
 use std::time::Duration;
 
+use navarch_agent_protocol::EARLIER;
 use navarch_client::{Backoff, CallError, CallOptions, rpc::ReportHealth};
 use navarch_host::Instant;
 use navarch_proto::api::ReportHealthRequest;
 use tonic::Code;
 
 use super::{
-    checks::check_all, evidence, jitter::jittered, outbox::Batch, recent_events::RecentEvents,
-    repeated_reports::is_healthy, shared::Shared,
+    checks::check_all, closed_driver, evidence, jitter::jittered, outbox::Batch,
+    recent_events::RecentEvents, repeated_reports::is_healthy, shared::Shared,
 };
 
 /// Maximum number of events in one health report.
@@ -87,7 +88,9 @@ impl Reporter {
             self.report_batch(shared).await;
         }
         if checks_due {
+            closed_driver::before_checks(shared).await;
             self.has_unsent_problem = report_checks(shared, self.repair).await;
+            closed_driver::after_checks(shared).await;
             let interval = shared.settings().health_check;
             let step = if self.first { jittered(interval, 0.5) } else { interval };
             self.due = shared.clock.now() + step;
@@ -115,7 +118,9 @@ impl Reporter {
     /// events. Returns `false` if a report failed.
     async fn report_all_events(&mut self, shared: &Shared) -> bool {
         let repaired_ms = shared.check_requests.repaired_ms();
-        let events = repaired_ms.map(|at| self.recent.after(at)).unwrap_or_default();
+        let mut events = repaired_ms.map(|at| self.recent.after(at)).unwrap_or_default();
+        // No reset can have repaired what has happened since the last one.
+        events.iter_mut().for_each(|event| drop(event.metrics.remove(EARLIER)));
         if !events.is_empty() {
             let request = ReportHealthRequest { events, ..Default::default() };
             let delivered = report(shared, request, None).await.is_ok();

@@ -9,7 +9,9 @@ use navarch_proto::{
     timestamp::from_unix_ms,
 };
 
-use super::{evidence, gpu_processes, jitter::jittered, polls, shared::Shared, system::System};
+use super::{
+    closed_driver, evidence, gpu_processes, jitter::jittered, polls, shared::Shared, system::System,
+};
 
 /// Timeout for one heartbeat. Heartbeats that wait for a leader all arrive when one is elected, so
 /// this timeout bounds the burst after an outage. A node is considered lost after three intervals
@@ -115,7 +117,7 @@ async fn send_heartbeat(shared: &Shared, cpu: f64, memory: f64, failures: u32) -
     let settings = shared.settings();
     let has_no_driver = shared.probe.source().driver_fault().is_some();
     let sampled_at = shared.clock.now();
-    let gpu_metrics = match shared.is_resetting_gpus() || has_no_driver {
+    let gpu_metrics = match shared.has_released_driver() || has_no_driver {
         true => Vec::new(),
         false => shared.probe.sample().await.unwrap_or_else(|error| {
             tracing::warn!(%error, "failed to read GPU metrics");
@@ -171,6 +173,7 @@ fn follow(shared: &Shared, version: Option<u64>, response: &HeartbeatResponse) {
     shared.process_reports.set_interval(response.report_interval_ms);
     shared.repeated_reports.observe(version, response.health_version);
     evidence::request(shared, response.wanted_evidence);
+    closed_driver::request(shared, response.closes_driver);
     if shared.memo.note_wanted(response.wants_report) {
         shared.check_requests.request();
     }

@@ -34,6 +34,7 @@ mod adapter_guids;
 mod category;
 mod check_requests;
 mod checks;
+mod closed_driver;
 mod collector;
 mod command_history;
 mod commands;

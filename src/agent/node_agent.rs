@@ -206,7 +206,8 @@ impl Agent {
             GpuProbe::start(source, clock.clone(), &*spawner).map_err(AgentError::Thread)?;
         let probe = probe.with_bus(sys_dir, config.expected_gpus);
         let gpus = Arc::new(GpuMap::default());
-        let outbox = Arc::new(Outbox::open(claim, config.outbox, &clock, &*spawner)?);
+        let outbox = Outbox::open(claim, config.outbox, &clock, &*spawner)?;
+        let outbox = Arc::new(outbox.in_boot(crate::system::boot_id(&config.proc_dir).ok()));
         let kernel_log = match config.kernel_log.clone() {
             None => KernelLog::off(),
             Some(path) => {

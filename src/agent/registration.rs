@@ -11,7 +11,7 @@ use thiserror::Error;
 use tonic::Code;
 
 use super::{
-    AgentError,
+    AgentError, closed_driver,
     jitter::jittered,
     repair::RESET_ONE_GPU,
     shared::{Settings, Shared},
@@ -165,6 +165,9 @@ async fn register(shared: &Shared, known_gpus: &[GpuInfo]) -> Result<Registered,
     while shared.is_resetting_gpus() {
         // Delay registration during a GPU reset, because the GPU inventory would be empty.
         shared.clock.sleep(BACKOFF_RANGE.0).await;
+    }
+    if shared.closed_driver.is_closed() && known_gpus.is_empty() {
+        drop(closed_driver::keep_open(shared).await);
     }
     let mut gpus = known_gpus.to_vec();
     if gpus.is_empty() {

@@ -17,6 +17,7 @@ use tokio_util::sync::CancellationToken;
 use super::{
     AgentConfig, AgentError, NoticeSource,
     check_requests::CheckRequests,
+    closed_driver::ClosedDriver,
     credential::Credential,
     evidence::Recorder,
     gpu::{GpuMap, GpuProbe},
@@ -72,6 +73,7 @@ pub(super) struct Shared {
     /// Notified when a repair has been acknowledged, whether or not it succeeded.
     pub(super) repaired: Notify,
     pub(super) check_requests: CheckRequests,
+    pub(super) closed_driver: ClosedDriver,
     pub(super) repeated_reports: RepeatedReports,
     pub(super) poll_route: PollRoute,
     pub(super) process_reports: ProcessReports,
@@ -169,6 +171,7 @@ impl Shared {
             may_have_new_driver: AtomicBool::new(false),
             repaired: Notify::new(),
             check_requests: CheckRequests::default(),
+            closed_driver: ClosedDriver::default(),
             repeated_reports: RepeatedReports::default(),
             outage: Outage::default(),
             memo: Memo::default(),
@@ -289,6 +292,11 @@ impl Shared {
     /// Returns whether the GPUs are being reset, in which case the driver must not be queried.
     pub(super) fn is_resetting_gpus(&self) -> bool {
         self.resets_gpus.load(Ordering::Acquire)
+    }
+
+    /// Returns whether the driver must not be queried, because of a reset or an operator's drain.
+    pub(super) fn has_released_driver(&self) -> bool {
+        self.is_resetting_gpus() || self.closed_driver.is_closed()
     }
 
     /// Runs `future` unless the agent stops first.

@@ -16,7 +16,7 @@ const SIGNALS: [u32; 2] = [9, 15];
 const IN_USE_MESSAGES: [&str; 2] =
     ["In use by another client", "is currently in use by another process"];
 
-const TOOL_MESSAGES: [&str; 8] = [
+const TOOL_MESSAGES: [&str; 14] = [
     // A mistyped argument, as reported by getopt(3), Python's argparse, and TCLAP, which `dcgmi` uses.
     ": unrecognized option ",
     ": invalid option -- ",
@@ -28,6 +28,14 @@ const TOOL_MESSAGES: [&str; 8] = [
     "unable to establish a connection to the specified host",
     "Host engine connection invalid/disconnected",
     "A diag instance is already running",
+    // The refusals of `dcgmi diag`: partitioned GPUs, and an incomplete or unsuitable installation.
+    // Sources: `nvvs/src` and `dcgmlib/src/dcgm_errors.c` in NVIDIA/DCGM.
+    "MIG configuration is incompatible with the diagnostic",
+    "does not support enumerating GPUs with MIG mode",
+    "Cannot run diagnostic",
+    "module of DCGM that is not currently loaded",
+    "NVVS binary was not found",
+    "is running as non-root",
 ];
 
 /// Returns whether the error and output of a failed program show that it could not run, so that
@@ -40,6 +48,13 @@ pub fn could_not_run(error: &str, output: &str) -> bool {
             || is_gpu_in_use(error, output);
     }
     number_after(error, "signal").is_some_and(|signal| SIGNALS.contains(&signal))
+}
+
+/// Returns the line of a program's output that says why it could not run, or else its last words.
+pub fn last_words(output: &str) -> Option<&str> {
+    let is_refusal = |line: &&str| TOOL_MESSAGES.iter().any(|message| line.contains(message));
+    let has_words = |line: &&str| line.contains(char::is_alphabetic);
+    output.lines().find(is_refusal).or_else(|| output.lines().rfind(has_words)).map(str::trim)
 }
 
 /// Returns whether the driver refused a GPU reset, because a process has the GPU open.
@@ -127,6 +142,10 @@ mod tests {
     fn command_blocked_by_a_busy_gpu_or_unreachable_dcgm_is_classified_as_not_run() {
         let busy = "GPU 00000000:1A:00.0: In use by another client";
         assert!(could_not_run(&format!("exit status 255: {busy}"), ""));
+        let mig = "GPU 0's MIG configuration is incompatible with the diagnostic because";
+        let output = format!("starting\n {mig}\nbye\n+---+");
+        assert!(could_not_run("exit status: 226", &output));
+        assert_eq!((last_words(&output), last_words("a\nb\n+---+")), (Some(mig), Some("b")));
         assert!(could_not_run("exit status: 235", "Error: Unable to connect to host engine."));
     }
 

@@ -6,6 +6,8 @@ use std::{collections::HashMap, time::Duration};
 
 use navarch_proto::api::HealthCheckResult;
 
+/// The name of the result with which an agent says that it has closed the driver of a drained node.
+pub const DRIVER_CLOSED: &str = "driver-closed";
 /// Time that the GPU driver is given to start. It applies after a boot, during a GPU check, and
 /// before a missing driver triggers a repair.
 pub const DRIVER_GRACE: Duration = Duration::from_secs(600);

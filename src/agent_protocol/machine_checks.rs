@@ -7,6 +7,8 @@ use self::Origin::{Either, Hardware, Software};
 
 /// The key in a check result's details that names the component. Every machine check sets it.
 pub const COMPONENT: &str = "component";
+/// The key that identifies the network card of a result, as `SLOT=GUID`.
+pub const CARD: &str = "card";
 /// The key in a check result's details that names the repair action.
 pub const REPAIR: &str = "repair";
 /// The key in a check result's details that keeps new work off the node without starting a repair.
@@ -28,6 +30,8 @@ const DAY: u64 = 24 * HOUR;
 pub const RELEASE_AFTER_MS: u64 = 10 * MINUTE;
 /// The minimum time that a warning stays active after a counter exceeded its limit.
 pub const WARNING_LASTS_MS: u64 = HOUR;
+/// The longest that a counter has to be quiet after its first episode.
+pub const QUIET_MS: u64 = 3_600_000;
 
 /// What Navarch does about a problem, from least to most disruptive.
 #[derive(
@@ -145,6 +149,7 @@ pub const BUILT_IN: &[BuiltIn] = &[
     reserved("nvlink-degraded", Either, state(Action::Warn, 0, 0)),
     replaceable("nvlink-errors", Either, counter(Action::Warn, 600, MINUTE)),
     replaceable("nvlink-recoveries", Either, counter(Action::Warn, 0, HOUR)),
+    replaceable("gpu-missing", Either, state(Action::Hold, 0, 0)),
     replaceable("gpu-sram", Hardware, state(Action::Hold, 0, 0)),
     reserved("gpu-slowdown", Either, counter(Action::Warn, 359, 10 * MINUTE)),
     reserved("pcie-width", Hardware, state(Action::Reboot, 50 * SECOND, 0)),
@@ -183,6 +188,12 @@ pub fn built_in(name: &str) -> Option<Rule> {
 /// Returns where the problems of a built-in or custom check come from.
 pub fn origin(name: &str) -> Origin {
     find(name).map_or(Either, |check| check.origin)
+}
+
+/// Returns whether a check's fault is the increase of a counter, which no later reading takes back.
+/// Apply uses this, so a change needs a new feature level.
+pub fn is_latched(name: &str) -> bool {
+    built_in(name).is_some_and(|rule| rule.window_ms > 0) && name != "gpu-slowdown"
 }
 
 fn find(name: &str) -> Option<&'static BuiltIn> {

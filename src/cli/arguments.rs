@@ -161,7 +161,7 @@ pub(crate) enum Command {
     /// Show the audit log of actions by users and API clients, which is retained longer than other
     /// events
     Audit(AuditArguments),
-    /// Explain the current state of a pool, node or instance
+    /// Explain the current state of a pool, node, instance or job
     Explain(ExplainArguments),
     /// Show the status of the replica group and the fleet
     Status(StatusArguments),

@@ -241,6 +241,12 @@ event_kinds! {
     JobEvicted = "job-evicted";
     /// Navarch reset, restarted or terminated a machine that still had a job.
     JobEnded = "job-ended";
+    /// Navarch asked the scheduler to requeue a job that had crashed.
+    JobRestarted = "job-restarted";
+    /// A job that a failure had hit began its next run.
+    JobRanAgain = "job-ran-again";
+    /// A job that a failure had hit has no next run.
+    JobNotRestarted = "job-not-restarted";
     /// An operator set an incident's ticket number, or added a note.
     IncidentAnnotated = "incident-annotated";
     /// An operator paused the whole fleet, or changed that pause.

@@ -180,7 +180,7 @@ pub use rollout::{
 #[doc(hidden)]
 pub use scheduler::occupancy::{
     dead_work::StoppedGpu,
-    jobs::{describe_job, describe_jobs, describe_outcome},
+    jobs::{KnownJob, describe_job, describe_jobs, describe_outcome, is_job_named},
     removal::JobRule,
     scope::{GPU_ORDER_LABEL, GPU_PARAMETER, RepairScope, SINGLE_RESET_LABEL},
     witnesses::{

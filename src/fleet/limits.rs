@@ -183,6 +183,12 @@ pub const MAX_FINISHED_SWEEPS: usize = 50;
 pub const MAX_JOB_RECORDS: usize = 10_000;
 /// Maximum number of jobs of one node in a log entry.
 pub const MAX_JOBS_PER_ENTRY: usize = 256;
+/// Maximum jobs that have a claim on machines.
+pub const MAX_CLAIMS: usize = 4_096;
+/// Maximum nodes of one claim.
+pub const MAX_CLAIMED_NODES: usize = 4_096;
+/// How long after its claim has expired a job is followed until it runs again: 7 days.
+pub const RETAIN_CLAIMS_MS: u64 = 7 * 24 * 3_600 * 1000;
 
 /// How long the record of an incident is kept after its end: 13 months.
 pub const RETAIN_OUTAGES_MS: u64 = 396 * 24 * 3_600 * 1000;

@@ -31,7 +31,7 @@ use crate::{
     provider::model::{Backoff, Offering},
     replay::feature::Feature,
     rollout::{id::RolloutId, model::Rollout},
-    scheduler::job_table::JobTable,
+    scheduler::{claims::ClaimTable, job_table::JobTable},
     text::SharedTexts,
     time::LogTime,
 };
@@ -120,6 +120,7 @@ pub struct FleetState {
     pub(crate) sweeps: OrdMap<u64, Arc<Sweep>>,
     /// What happened to jobs. Empty below feature level 3.
     pub(crate) jobs: JobTable,
+    pub(crate) claims: ClaimTable,
     pub(crate) incidents: IncidentTable,
     pub(crate) texts: SharedTexts,
 }
@@ -168,6 +169,7 @@ impl Default for FleetState {
             last_sweep: 0,
             sweeps: OrdMap::new(),
             jobs: JobTable::default(),
+            claims: ClaimTable::default(),
             incidents: IncidentTable::default(),
             texts: SharedTexts::default(),
         }

@@ -1,5 +1,6 @@
 use std::collections::HashMap;
 
+use navarch_agent_protocol::{EARLIER, EARLIER_BOOT};
 use navarch_proto::{
     api::{DecidingEvent, HealthCheckResult, HealthEvent, HealthEventType, HealthStatus},
     fleet::HealthFinding,
@@ -34,10 +35,20 @@ impl DecidingRule {
             Some(rule) => format!("rule {rule}"),
             None => "no rule of the policy could be evaluated".to_owned(),
         };
+        let is_earlier = event.metrics.contains_key(EARLIER);
+        let action = xid::repair(event, actions);
+        // The boot came before the report, and has ended the fault all the same.
+        let is_over =
+            event.metrics.contains_key(EARLIER_BOOT) && ["reset-gpu", "reboot"].contains(&action);
+        let time = match (is_over, is_earlier) {
+            (true, _) => ", before the last boot",
+            (_, true) => ", before the agent's first start",
+            _ => "",
+        };
         Self {
-            status,
+            status: if is_over { status.min(HealthStatus::Degraded) } else { status },
             name: rule.map(str::to_owned).unwrap_or_default(),
-            reason: one_line(&format!("{decided}{}", describe(event))),
+            reason: one_line(&format!("{decided}{time}{}", describe(event))),
             event: Some(DecidingEvent {
                 event_type: event.event_type,
                 code: history::code(event),
@@ -46,9 +57,10 @@ impl DecidingRule {
                 message: one_line(&event.message),
                 timestamp: event.timestamp,
                 reported_at: None,
-                action: xid::repair(event, actions).to_owned(),
+                action: action.to_owned(),
                 requested_by: String::new(),
                 leaves_at: xid::leaves_at(event),
+                is_earlier,
             }),
         }
     }
@@ -119,4 +131,24 @@ pub(super) fn describe(event: &HealthEvent) -> String {
         message => format!(": {message}"),
     };
     format!("{location}{kind}{message}")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn event_of_an_earlier_boot_is_a_fault_only_if_no_boot_repairs_it() {
+        for (code, expected) in [("79", HealthStatus::Degraded), ("54", HealthStatus::Unhealthy)] {
+            let metrics = [("xid_code", code), (EARLIER_BOOT, "1")];
+            let event = HealthEvent {
+                event_type: HealthEventType::Xid.into(),
+                metrics: metrics.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
+                ..HealthEvent::default()
+            };
+            let actions = XidActions::default();
+            let rule = DecidingRule::of_event(&event, None, HealthStatus::Unhealthy, &actions);
+            assert_eq!(rule.status, expected, "{code}");
+        }
+    }
 }

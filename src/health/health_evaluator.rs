@@ -63,8 +63,10 @@ impl HealthEvaluator {
         let (verdict, events) = self.observe(fleet, report, now, request_id).await?;
         let mut proposal = verdict.clone().proposal(fleet, node, request_id.to_owned());
         proposal.lists_notices = report.notices.is_some() && !events.has_dropped_notice;
-        proposal.observations = Observations::of_checks(&report.results).into_vec();
-        proposal.observations.extend(events.into_vec());
+        proposal.observations =
+            Observations::of_checks(&report.results, fleet.tracks_parts()).into_vec();
+        proposal.exchanged_cards = crate::cards::exchanged(node, &report.results);
+        proposal.observations.extend(events.holding_for_heat(fleet.tracks_parts()));
         if !report.results.is_empty() {
             proposal.machine_facts = node.changed_machine_facts(&report.machine_facts);
             proposal.coverage = node.changed_coverage(&report.coverage);

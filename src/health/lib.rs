@@ -29,6 +29,7 @@
 
 mod bounds;
 mod built_in;
+mod cards;
 mod condition;
 mod cost;
 mod deciding_rule;
@@ -75,3 +76,5 @@ pub use policy::Policy;
 #[doc(hidden)]
 pub use verdict::status_word;
 pub use verdict::{RuleFailure, ShadowedRule, Verdict};
+#[doc(hidden)]
+pub use xid::{is_program_error, xid_meaning};

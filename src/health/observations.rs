@@ -2,11 +2,12 @@ use std::cmp::Reverse;
 
 use navarch_agent_protocol::machine_checks::{COMPONENT, HOLD, REPAIR};
 use navarch_proto::{
-    api::{HealthCheckResult, HealthEvent, HealthStatus},
+    api::{HealthCheckResult, HealthEvent, HealthEventType, HealthStatus},
     fleet::Observation,
 };
 
 use super::{
+    cards,
     deciding_rule::DecidingRule,
     verdict::{one_line, severity},
     xid,
@@ -26,13 +27,14 @@ pub(super) struct Observations {
 }
 
 impl Observations {
-    /// Returns one observation for each check that did not pass.
-    pub(super) fn of_checks(results: &[HealthCheckResult]) -> Self {
+    /// Returns one observation for each check that did not pass. Cards are named if `tracks_parts`.
+    pub(super) fn of_checks(results: &[HealthCheckResult], tracks_parts: bool) -> Self {
         let mut checks = Self::default();
         for result in results.iter().filter(|result| result.status() != HealthStatus::Healthy) {
             let detail = |key| one_line(result.details.get(key).map_or("", String::as_str));
             checks.add(Observation {
                 component: detail(COMPONENT),
+                card: one_line(if tracks_parts { cards::of_counter(result) } else { "" }),
                 repair: detail(REPAIR),
                 only_holds: detail(HOLD) == "true",
                 ..observation(DecidingRule::of_check(result))
@@ -45,6 +47,18 @@ impl Observations {
     pub(super) fn add_event(&mut self, event: &HealthEvent, decided: DecidingRule) {
         let (is_reboot, window_end_ms) = (xid::is_reboot_notice(event), xid::window_end_ms(event));
         self.add(Observation { is_reboot, window_end_ms, ..observation(decided) });
+    }
+
+    /// Returns the findings. If `holds` is set, heat only holds the node, because the room may be its
+    /// cause.
+    pub(super) fn holding_for_heat(mut self, holds: bool) -> Vec<Observation> {
+        for one in self.found.iter_mut().filter(|one| one.status() == HealthStatus::Unhealthy) {
+            one.only_holds |= holds
+                && one.event.as_ref().is_some_and(|event| {
+                    event.event_type() == HealthEventType::Thermal && event.action.is_empty()
+                });
+        }
+        self.found
     }
 
     pub(super) fn into_vec(self) -> Vec<Observation> {

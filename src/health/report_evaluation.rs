@@ -1,6 +1,7 @@
+use navarch_agent_protocol::EARLIER;
 use navarch_fleet::limits::MAX_FINDINGS;
 use navarch_proto::{
-    api::{HealthEvent, HealthStatus, ReportHealthRequest},
+    api::{HealthEvent, HealthEventType, HealthStatus, ReportHealthRequest},
     fleet::HealthFinding,
 };
 
@@ -12,6 +13,7 @@ use super::{
     observations::Observations,
     rule::Rules,
     verdict::{severity, worse},
+    xid,
 };
 
 /// Evaluates one health report event by event, so that the caller can yield between events.
@@ -58,10 +60,21 @@ impl<'a> ReportEvaluation<'a> {
     /// Evaluates the next event. Returns `false` if no events remain.
     pub(super) fn step(&mut self) -> bool {
         let Some(event) = self.report.events.get(self.next) else { return self.step_notice() };
-        let current = self.history.join(self.next, event);
-        self.evaluation.evaluate(self.rules, event, &self.history, current);
+        if !event.metrics.contains_key(EARLIER) || self.is_open_fault(event) {
+            let current = self.history.join(self.next, event);
+            self.evaluation.evaluate(self.rules, event, &self.history, current);
+        }
         self.next += 1;
         true
+    }
+
+    /// Returns whether an event from before an agent's first start is a fault that is not known yet.
+    /// Harmless XIDs of unknown age would only mislead the rules that count.
+    fn is_open_fault(&self, event: &HealthEvent) -> bool {
+        let identity = self.history.entry(self.next, event).identity;
+        let needs_repair = xid::repair_rank(xid::repair(event, &self.rules.xid_actions)).is_some();
+        (needs_repair || event.event_type() != HealthEventType::Xid)
+            && !self.past.history.is_some_and(|history| history.knows(identity))
     }
 
     /// Evaluates the next cloud notice. Every report repeats all current notices, so they are not

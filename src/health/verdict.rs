@@ -48,6 +48,7 @@ impl Verdict {
     pub fn proposal(self, fleet: &FleetState, node: &Node, request_id: String) -> RecordVerdict {
         let remarks = self.remarks(fleet, node);
         RecordVerdict {
+            exchanged_cards: Vec::new(),
             node_id: node.id.as_str().to_owned(),
             verdict: self.overall.into(),
             checks: self.checks.into(),

@@ -42,6 +42,9 @@ pub fn scheduler(
 
 fn slurm_options(spec: &SlurmSpec, clock: Clock, environment: Environment) -> SlurmOptions {
     let credential = match spec.token_env.as_str() {
+        "" if !spec.token_file.is_empty() => {
+            SlurmCredential::TokenFile(spec.token_file.clone().into())
+        }
         "" => SlurmCredential::KeyFile(PathBuf::from(&spec.jwt_key_file)),
         variable => SlurmCredential::TokenVariable(variable.to_owned()),
     };

@@ -7,8 +7,8 @@ use async_trait::async_trait;
 use navarch_proto::fleet::{HandOver, NodeShape};
 
 use super::{
-    FinishedWork, GpuClients, Mark, NodeEvent, OwnerRequest, Ownership, Resources, SchedulerError,
-    WaitingWork, Work,
+    EndedWork, FinishedWork, GpuClients, Mark, NodeEvent, OwnerRequest, Ownership, Resources,
+    SchedulerError, WaitingWork, Work,
 };
 
 /// The prefix of the cordon reasons that Navarch sets. Navarch never changes a reason that an
@@ -175,6 +175,24 @@ pub trait Scheduler: Send + Sync {
         spared: &Spared,
     ) -> Result<(), SchedulerError>;
 
+    /// Has a job that has failed run again, unless it has done so already.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the job may stay failed.
+    async fn requeue(&self, _job: &Work) -> Result<Requeue, SchedulerError> {
+        Ok(Requeue::Declined(format!("{} leaves that to the job's owner", self.name())))
+    }
+
+    /// Returns the waiting and ended jobs with this name that no snapshot lists.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if they cannot be read.
+    async fn unlisted_jobs(&self, _name: &str) -> Result<Snapshot, SchedulerError> {
+        Ok(Snapshot::default())
+    }
+
     /// Keeps nodes for jobs that are about to start again, and hands them over once a job can start.
     /// `kept` names the nodes that are [kept](SchedulerNode::kept_for) and that the call may change.
     ///
@@ -298,7 +316,16 @@ pub struct Spared {
     pub services: bool,
 }
 
-/// The nodes that a job needs to start again.
+/// The answer to a request for a requeue.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Requeue {
+    /// The job is waiting again, or soon will be.
+    Requested,
+    /// The job must not run again, for this reason.
+    Declined(String),
+}
+
+/// The nodes that a job needs to start again. Without any, only its wait is shortened.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct KeptNodes {
     /// The job that is losing a node.
@@ -328,6 +355,8 @@ pub struct Snapshot {
     pub nodes: Vec<SchedulerNode>,
     /// Pending work that has not been assigned a node.
     pub waiting: Vec<WaitingWork>,
+    /// The work that has ended, as far as the same requests list it.
+    pub ended: Vec<EndedWork>,
     /// A warning that the description of the pending work may be inaccurate, with the reason.
     pub warning: Option<String>,
 }
@@ -337,6 +366,8 @@ pub struct Snapshot {
 pub struct LiftableCordon {
     /// Whether a health check, prolog or epilog caused the cordon.
     pub is_from_check: bool,
+    /// Whether the cordon's reason is the text of a health check, which says what it has found.
+    pub names_cause: bool,
     /// When the problem was last found, in milliseconds since the Unix epoch, if known. The time of
     /// an outage is omitted, because the scheduler notices one late.
     pub since_ms: Option<u64>,
@@ -366,6 +397,8 @@ pub struct SchedulerNode {
     /// Whether the scheduler's daemon on the machine (kubelet or slurmd) responds, which shows that
     /// the machine is alive.
     pub is_responding: bool,
+    /// Whether the scheduler has stopped waiting for the node to respond, and has ended its jobs.
+    pub is_given_up: bool,
     /// Whether the machine registered itself, so that the node can be removed with it. If false,
     /// the node is defined in the scheduler's configuration file.
     pub is_dynamic: bool,
@@ -391,10 +424,8 @@ pub struct SchedulerNode {
     pub untolerated_taints: Vec<String>,
     /// Whether an administrator has requested a reboot or shutdown that an uncordon would cancel.
     pub has_request: bool,
-    /// Whether the scheduler's node object shows no trace of a cordon by Navarch. If Navarch did
-    /// cordon the machine, the machine has registered again or the scheduler may have lost the
-    /// cordon, so it does not count as uncordoned by an operator.
-    pub was_never_cordoned: bool,
+    /// Whether a part of Navarch's cordon is left, although someone else has ended the cordon.
+    pub has_stale_mark: bool,
     /// The reason why a scale-down must keep the machine even if it is idle, or `None`.
     pub protection: Option<String>,
     /// The scheduler's reason for not using the node, or `None`. Cordons by operators and by Navarch

@@ -21,6 +21,8 @@ pub struct Demand {
     pub nodes: u32,
     /// The number of jobs that are waiting for machines.
     pub jobs: u32,
+    /// The fewest machines that one of them needs.
+    pub least_nodes: Option<u32>,
     /// The jobs that need several of the pool's machines at once, in the scheduler's order. Those
     /// above [`PoolWork::gang_limit`] are listed, but are not part of `nodes`.
     pub gangs: Vec<WaitingGang>,
@@ -170,6 +172,8 @@ impl<'a> Plan<'a> {
         let added = self.packings[*at].nodes - demand.nodes;
         demand.jobs = demand.jobs.saturating_add(placed);
         demand.nodes += added;
+        let own = (placed > 0).then_some(placement.nodes);
+        demand.least_nodes = demand.least_nodes.into_iter().chain(own).min();
         if job.is_split {
             *share = share.saturating_add(added).min(self.pools[*at].max_nodes);
         } else if placed > 0 {

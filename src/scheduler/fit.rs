@@ -36,8 +36,9 @@ pub struct PoolWork<'a> {
     pub present_nodes: u32,
     /// Whether the pool needs machines that it cannot launch.
     pub is_stalled: bool,
-    /// Whether the pool launches nothing for pending work, because its last machines ran none.
-    pub is_backing_off: bool,
+    /// Jobs that need at least this many machines do not count, because the last machines that were
+    /// launched for such jobs ran none.
+    pub backoff_from: Option<u32>,
     /// Jobs that need more machines at once do not count, because the pool could not get that many.
     pub gang_limit: Option<u32>,
     /// The scheduler's reason, by job ID, for work that stayed pending despite idle nodes.
@@ -100,9 +101,6 @@ impl PoolWork<'_> {
             (_, Some(why)) => Fit::No(why.clone()),
             (Fit::Yes(_) | Fit::Unknown, _) if self.unplaceable.contains_key(&work.id) => {
                 Fit::No("an unknown requirement (it stayed pending despite idle nodes)".to_owned())
-            }
-            (Fit::Yes(_) | Fit::Unknown, _) if self.is_backing_off => {
-                Fit::No("the end of the pool's backoff (its last machines ran no work)".to_owned())
             }
             (fit, None) => fit,
         }

@@ -49,7 +49,7 @@ mod work;
 
 pub use self::{
     contract::{
-        Ending, Eviction, KeptNodes, LiftableCordon, OWN_REASON, Scheduler, SchedulerNode,
+        Ending, Eviction, KeptNodes, LiftableCordon, OWN_REASON, Requeue, Scheduler, SchedulerNode,
         Snapshot, Spared,
     },
     demand::{Demand, demands},
@@ -62,5 +62,5 @@ pub use self::{
     ownership::{DriverUpgrade, NodeConditions, NodeEvent, OutOfService, OwnerRequest, Ownership},
     shape::learn,
     waiting::{Gang, Operator, Quota, Rank, Requirement, Resources, Toleration, WaitingWork},
-    work::{GpuName, GpuSet, Owner, Signal, Work},
+    work::{EndedWork, GpuName, GpuSet, Owner, Signal, Work},
 };

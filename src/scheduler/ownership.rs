@@ -27,8 +27,6 @@ pub struct Ownership {
     pub is_started_for_karpenter: bool,
     /// Whether the node is marked as unschedulable.
     pub is_unschedulable: bool,
-    /// Whether the node runs a Slurm worker that drains only while the node is unschedulable.
-    pub needs_unschedulable: bool,
     /// Whether Navarch's cordon has to be written again, because a part of it is missing or outdated.
     pub has_outdated_cordon: bool,
     /// The key of Navarch's taint on the node, if it has that taint.

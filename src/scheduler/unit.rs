@@ -54,7 +54,19 @@ impl<'a> Unit<'a> {
     }
 
     pub(crate) fn offer(&self, pool: &PoolWork<'_>) -> Offer {
-        let fits: Vec<Fit> = self.parts.iter().map(|part| pool.fit(part)).collect();
+        let mut offer = self.place(self.parts.iter().map(|part| pool.fit(part)).collect());
+        let is_unsized = offer.fits.contains(&Fit::Unknown);
+        if pool.backoff_from.is_none_or(|nodes| offer.nodes < nodes && !is_unsized) {
+            return offer;
+        }
+        for fit in offer.fits.iter_mut().filter(|fit| **fit >= Fit::Unknown) {
+            *fit =
+                Fit::No("the end of the pool's backoff (its last machines ran no work)".to_owned());
+        }
+        self.place(offer.fits)
+    }
+
+    fn place(&self, fits: Vec<Fit>) -> Offer {
         let mut placements: Vec<(usize, &Placement)> =
             fits.iter().enumerate().filter_map(|(at, fit)| Some((at, fit.placement()?))).collect();
         let mut held = vec![0; fits.len()];

@@ -37,6 +37,8 @@ pub struct WaitingWork {
     /// The node selector terms, each a list of label requirements. A node must match at least one
     /// term. An empty list matches any node.
     pub node_selector: Vec<Vec<Requirement>>,
+    /// The nodes that the work asks for by their names, if it waits only for nodes.
+    pub named_nodes: Vec<String>,
     /// The taints that the work tolerates.
     pub tolerations: Vec<Toleration>,
     /// The quotas, such as licenses, that the jobs share with other pending work.

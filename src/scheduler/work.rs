@@ -20,6 +20,8 @@ pub struct Work {
     pub owner: Option<Owner>,
     /// The number of the node's whole GPUs that the work holds, or 0 if that is not known.
     pub gpus: u32,
+    /// The GPUs of the whole job, or of a Pod's gang, on all nodes.
+    pub job_gpus: u32,
     /// Which of the node's GPUs the work holds.
     pub gpu_set: GpuSet,
     /// Whether the scheduler reports one of the work's GPUs as unhealthy.
@@ -28,11 +30,13 @@ pub struct Work {
     pub cgroup: String,
     /// The unique ID of a Slurm job's run, which names its cgroup from Slurm 26.05 on. It may be empty.
     pub sluid: String,
-    /// When this run began, in milliseconds since the Unix epoch, or 0 if no other run has its cgroup.
+    /// When this run began, in milliseconds since the Unix epoch, or 0 if that is not known.
     pub started_ms: u64,
     /// From when the work counts as unable to finish exiting, if it is exiting.
     pub stuck_at_ms: Option<u64>,
-    /// Whether the work starts again after it has lost its node, and could then use a spare.
+    /// Whether the work's owner lets it start again after a failure.
+    pub can_restart: bool,
+    /// Whether it could then use a spare.
     pub can_use_spare: bool,
     /// Whether another node has room for the work. It is set only for movable work on a cordoned node.
     pub fits_elsewhere: bool,
@@ -53,6 +57,21 @@ pub struct Work {
     pub has_returned: bool,
     /// The signal with which the work wants to be warned.
     pub signal: Option<Signal>,
+}
+
+/// A job that has ended, and that its scheduler still lists. It may still be exiting.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct EndedWork {
+    /// The job, with the fewest GPUs that it has held on each node.
+    pub work: Work,
+    /// The scheduler's names of its nodes.
+    pub nodes: Vec<String>,
+    /// When it ended, in milliseconds since the Unix epoch.
+    pub ended_ms: u64,
+    /// The scheduler's word for how it ended.
+    pub state: String,
+    /// Whether it ended by itself with an error, and not at a limit or by a request.
+    pub has_failed: bool,
 }
 
 /// The GPUs that a job holds on one node, as far as its scheduler knows them.

@@ -53,7 +53,8 @@ mod snapshot_file;
 #[allow(clippy::unwrap_used, clippy::expect_used, reason = "a test fails by panicking")]
 pub mod testing;
 mod throttled_views;
-mod witnesses;
+#[doc(hidden)]
+pub mod witnesses;
 
 use std::{
     sync::{Arc, OnceLock},

@@ -3,9 +3,10 @@
 
 use std::{collections::BTreeMap, fmt, sync::Arc};
 
+use async_trait::async_trait;
 use navarch_fleet::{
-    AgentTestimony, Cause, FleetState, IDLE_AFTER_SECONDS, LogTime, Node, NodeNumber, Observed,
-    Occupancy, RepairScope, SchedulingState, Testimony,
+    AgentTestimony, Cause, FleetState, IDLE_AFTER_SECONDS, KnownJob, LogTime, Node, NodeNumber,
+    Observed, Occupancy, RepairScope, SchedulingState, Testimony,
 };
 use navarch_host::Mutex;
 use navarch_proto::api::{GpuMetrics, GpuProcesses};
@@ -19,10 +20,23 @@ const MAX_GAP_SECONDS: u64 = 120;
 type SchedulerQuery =
     Arc<dyn Fn(&FleetState, &Node, &RepairScope, LogTime) -> Testimony + Send + Sync>;
 
+/// Finds jobs in the schedulers that the leader polls.
+#[async_trait]
+pub trait JobFinder: Send + Sync {
+    /// Returns the jobs with this name, or why a scheduler could not be asked.
+    async fn find(
+        &self,
+        fleet: &FleetState,
+        name: &str,
+        now: LogTime,
+    ) -> Result<Vec<KnownJob>, String>;
+}
+
 /// The witnesses' answers in the current leader session.
 #[derive(Default)]
 pub struct Witnesses {
     scheduler: Mutex<Option<SchedulerQuery>>,
+    job_finder: Mutex<Option<Arc<dyn JobFinder>>>,
     webhooks: Mutex<BTreeMap<NodeNumber, Testimony>>,
     agents: Mutex<BTreeMap<NodeNumber, (GpuProcesses, LogTime)>>,
     /// When the provider last answered that a lost node's machine is powered off.
@@ -33,6 +47,16 @@ impl Witnesses {
     /// Sets the source of the schedulers' answers.
     pub fn set_scheduler(&self, query: SchedulerQuery) {
         *self.scheduler.lock() = Some(query);
+    }
+
+    /// Sets the source of the schedulers' jobs.
+    pub fn set_job_finder(&self, finder: Arc<dyn JobFinder>) {
+        *self.job_finder.lock() = Some(finder);
+    }
+
+    /// Returns the source of the schedulers' jobs, unless this replica has never led.
+    pub fn job_finder(&self) -> Option<Arc<dyn JobFinder>> {
+        self.job_finder.lock().clone()
     }
 
     /// Records a webhook's answer.
@@ -77,6 +101,11 @@ impl Witnesses {
     /// Returns when the provider last answered that the node's machine is powered off.
     pub fn powered_off_at(&self, node: NodeNumber) -> Option<LogTime> {
         self.powered_off.lock().get(&node).copied()
+    }
+
+    /// Returns when a provider last answered that any machine is powered off.
+    pub fn last_powered_off(&self) -> Option<LogTime> {
+        self.powered_off.lock().values().max().copied()
     }
 
     pub(crate) fn forget(&self, node: NodeNumber) {

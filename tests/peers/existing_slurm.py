@@ -242,7 +242,7 @@ def drain_that_slurmctld_loses_is_set_again(site: Site, slurm: FixedSlurm) -> No
     site.cli("cordon gpu-01 --reason cable")
     site.wait("gpu-01 is drained", lambda: slurm.reason("gpu-01") == "navarch: cable")
     slurm.command("sh", "-c", "kill -9 $(cat slurmctld.pid); sleep 1; slurmctld -c >/dev/null 2>&1")
-    site.wait("the lost drain is set again", lambda: slurm.reason("gpu-02") == "navarch: cable")
+    site.wait("the lost drain is set again", lambda: slurm.reason("gpu-02").startswith("navarch: cable (set again; "))
 
 
 def main() -> None:

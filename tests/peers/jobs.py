@@ -1,8 +1,6 @@
 """Tests that jobs move to a spare on a real Slurm and a real Kubernetes, with the leader killed in the middle.
 
-    NAVARCH=target/debug/navarch target/peers/bin/python tests/peers/jobs.py [--measure ROUNDS] [SCHEDULER...]
-
-With --measure, no leader is killed, and the time from XID 79 until a Kubernetes Job runs on the spare is printed.
+    NAVARCH=target/debug/navarch target/peers/bin/python tests/peers/jobs.py [SCHEDULER...]
 """
 
 from __future__ import annotations
@@ -10,7 +8,6 @@ from __future__ import annotations
 import argparse
 import pathlib
 import shutil
-import statistics
 import sysconfig
 import time
 from collections.abc import Callable
@@ -130,12 +127,16 @@ class Kubelets:
         self.deleted_at: dict[str, float] = {}
         # The machine of each running Pod of the Job.
         self.running: dict[str, str] = {}
+        # The machines whose kubelets are gone.
+        self.dead: set[str] = set()
 
     def step(self) -> None:
         self.running = {}
         for pod in self.api.send("GET", f"{PODS}?fieldSelector=spec.nodeName!=")["items"]:
             metadata = pod["metadata"]
             name, is_job = metadata["name"], metadata["ownerReferences"][0]["kind"] == "Job"
+            if pod["spec"]["nodeName"].removeprefix("gpu-") in self.dead or pod["status"]["phase"] == "Failed" and "deletionTimestamp" not in metadata:
+                continue
             if "deletionTimestamp" in metadata:
                 grace = metadata["deletionGracePeriodSeconds"] if is_job else 0
                 if time.monotonic() >= self.deleted_at.setdefault(name, time.monotonic()) + grace:
@@ -147,8 +148,7 @@ class Kubelets:
                 self.running[name] = pod["spec"]["nodeName"].removeprefix("gpu-")
 
 
-def job_runs_on_the_spare(bed: Testbed, is_measured: bool) -> float:
-    """Returns the seconds from XID 79 until the Job runs on the spare."""
+def job_runs_on_the_spare(bed: Testbed) -> None:
     kubernetes = Kubernetes(bed.programs)
     kubelets = Kubelets(kubernetes)
     site = Site(bed, kubernetes, kubelets.step)
@@ -161,54 +161,44 @@ def job_runs_on_the_spare(bed: Testbed, is_measured: bool) -> float:
     kubernetes.api.send("POST", JOBS, {"apiVersion": "batch/v1", "kind": "Job", "metadata": {"name": "train"}, "spec": spec})
     (pod,) = site.wait("the Job's Pod", lambda: kubelets.running)
 
-    if not is_measured:
-        site.machines.log_xid(site.working, 13, "Graphics Exception: ESR 0x404600=0x80000002")
-        # The node shows the XID only until its next health report.
-        site.wait("the report of XID 13", lambda: "XID 13" in site.group.run("events", "--subject", f"node/{site.working}"))
-        site.group.kill_leader()
-        site.watch(WATCH)
-        assert kubelets.running == {pod: site.working} and site.group.nodes("cordoned") == {site.spare}, "XID 13 moved the Job"
+    # An XID in the first seconds of a job may be that of the job before it.
+    site.watch(5)
+    site.machines.log_xid(site.working, 13, "Graphics Exception: ESR 0x404600=0x80000002")
+    # The node shows the XID only until its next health report.
+    site.wait("the report of XID 13", lambda: "XID 13" in site.group.run("events", "--subject", f"node/{site.working}"))
+    site.group.kill_leader()
+    site.watch(WATCH)
+    assert kubelets.running == {pod: site.working} and site.group.nodes("cordoned") == {site.spare}, "XID 13 moved the Job"
+    assert site.history(pod) == ["own error"], site.history(pod)
 
-    failed_at = time.monotonic()
     site.machines.lose_gpu(site.working)
-    if not is_measured:
-        site.wait("the drain", lambda: pod in site.group.node(site.working)["waits_for"])
-        site.group.kill_leader()
+    site.wait("the drain", lambda: pod in site.group.node(site.working)["waits_for"])
+    site.group.kill_leader()
     site.wait("the Job on the spare", lambda: site.spare in kubelets.running.values())
-    took = time.monotonic() - failed_at
+    site.wait("the record of that", lambda: "ran again" in site.history(pod))
 
     assert site.history(f"default/{pod}")[:2] == ["hit", "eviction"], site.history(f"default/{pod}")
     events = kubernetes.api.send("GET", "/api/v1/namespaces/default/events?fieldSelector=reason=EvictionRequested")["items"]
     assert sorted(one["involvedObject"]["kind"] for one in events if "XID 79" in one["message"] and pod in one["message"]) == ["Job", "Pod"]
-    bed.log(f"ok: the Job runs on the spare {took:.1f} s after XID 79")
-    return took
+    bed.log("ok: the Job runs on the spare")
 
 
-def play(name: str, rounds: int) -> None:
-    if name == "slurm":
-        with testbed(name) as bed:
-            return submitit_job_resumes_on_the_spare(bed)
-    times = []
-    for _ in range(max(rounds, 1)):
-        with testbed(name) as bed:
-            times.append(job_runs_on_the_spare(bed, rounds > 0))
-    if rounds:
-        print(f"XID 79 until the Job runs on the spare: median {statistics.median(times):.1f} s of {rounds} rounds")
-    return None
+def play(name: str) -> None:
+    with testbed(name) as bed:
+        (submitit_job_resumes_on_the_spare if name == "slurm" else job_runs_on_the_spare)(bed)
 
 
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("names", nargs="*", metavar="SCHEDULER", help=f"{', '.join(MISSING)}; default: all")
-    parser.add_argument("--measure", type=int, default=0, metavar="ROUNDS")
     parser.add_argument("--play", help=argparse.SUPPRESS)
     arguments = parser.parse_args()
     if unknown := set(arguments.names) - MISSING.keys():
         parser.error(f"unknown scheduler {', '.join(unknown)}; choose from {', '.join(MISSING)}")
     if arguments.play:
-        play(arguments.play, arguments.measure)
+        play(arguments.play)
     else:
-        run_concurrently(__file__, arguments.names or list(MISSING), ["--measure", str(arguments.measure)])
+        run_concurrently(__file__, arguments.names or list(MISSING), [])
 
 
 if __name__ == "__main__":

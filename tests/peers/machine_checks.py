@@ -125,12 +125,12 @@ DOWN = port("state", "1: DOWN")
 ROCE = steps(lambda tree: tree.roce("eth1"), write("sys/class/net/eth1/flags", "0x1003"), write("sys/class/net/eth1/carrier_down_count", "1"))
 MLX5_ROCE = steps(ROCE, lambda tree: tree.link("sys/class/net/eth1/device/driver", pathlib.Path("mlx5_core")))
 EFA = steps(pci(address(1), "vendor", "0x1d0f"), pci(address(1), "device", "0xefa1"), port("hw_counters/rx_drops", "5"))
-FLAPS = "port-downed=warn port-flaps=replace"
+FLAPS = "port-downed=warn port-flaps=hold"
 
 PORT_CASES = [
     Case("port-down", steps(DOWN, port("rate", "10 Gb/sec (4X SDR)")), "port-down=reboot port-downed=warn"),
     Case("port-held", DOWN, "port-down=hold port-downed=warn", pool="patient"),
-    Case("five-flaps", port("counters/link_downed", "12"), "port-downed=warn port-flaps-daily=replace port-flaps=replace"),
+    Case("five-flaps", port("counters/link_downed", "12"), "port-downed=warn port-flaps-daily=hold port-flaps=hold"),
     Case("overruns", port("counters/excessive_buffer_overrun_errors", "1"), "port-link-errors=warn", port("counters/excessive_buffer_overrun_errors", "0")),
     *(Case(f"efa-{name[:7]}", port(f"hw_counters/{name}", "161"), "efa-errors=warn", steps(EFA, port(f"hw_counters/{name}", "0"))) for name in EFA_EVENTS),
     Case("card-power", log(f"{CARD}: Detected insufficient power on the PCIe slot (27W)."), "card-warning=warn"),
@@ -191,12 +191,12 @@ OTHER_CASES = [
     Case("guest-link", before=steps(pci(GPU, "current_link_width", "0"), pci(GPU, "aer_dev_fatal", ""), remove("sys/devices/system/edac"))),
     Case("slow-busy", steps(pci(GPU, "current_link_speed", "2.5 GT/s PCIe"), gpus("load 0 99")), "pcie-speed=warn"),
     Case("slow-idle", pci(GPU, "current_link_speed", "2.5 GT/s PCIe")),
-    Case("aer-fatal", pci(address(1), "aer_dev_fatal", AER.format(2, "FATAL")), "pcie-fatal=reboot"),
+    Case("aer-fatal", pci(address(1), "aer_dev_fatal", AER.format(2, "FATAL")), "pcie-fatal=hold"),
     Case("aer-correctable", pci(GPU, "aer_dev_correctable", AER.format(1000, "COR")), "pcie-errors=warn"),
     Case("aer-nonfatal", pci(GPU, "aer_dev_nonfatal", AER.format(100, "NONFATAL")), "pcie-errors=warn",
          pci(GPU, "aer_dev_nonfatal", AER.format(0, "NONFATAL"))),
     Case("within-limits", steps(pci(GPU, "aer_dev_correctable", AER.format(999, "COR")), write("sys/devices/system/edac/mc/mc0/ce_count", "509"))),
-    Case("uncorrectable", write(UE_COUNT, "3"), "memory-uncorrectable=replace", write(UE_COUNT, "2")),
+    Case("uncorrectable", write(UE_COUNT, "3"), "memory-uncorrectable=hold", write(UE_COUNT, "2")),
     Case("old-uncorrectable", before=write(UE_COUNT, "2")),
     Case("uncorrectable-logged", log("EDAC MC0: 1 UE memory read error on DIMM#0"), "memory-uncorrectable=replace"),
     Case("correctable", write("sys/devices/system/edac/mc/mc0/ce_count", "510"), "memory-correctable=warn"),
@@ -230,7 +230,7 @@ OTHER_CASES = [
     Case("clock-close", write("skew", "4")),
     *(Case(f"common-{number}", DOWN, "port-down=reboot port-downed=warn", pool="common") for number in range(3)),
     *(Case(f"alike-{number}", pool="alike") for number in range(4)),
-    Case("alike-but-one", expected="port-down=reboot", before=steps(DOWN, write("sys/class/dmi/id/bios_version", "0.9")), pool="alike"),
+    Case("alike-but-one", expected="port-down=hold", before=steps(DOWN, write("sys/class/dmi/id/bios_version", "0.9")), pool="alike"),
 ]
 CUSTOM_CASES = [
     Case("check-warns", write("check", "exit 1"), "plain=warn", check="plain"),
@@ -312,8 +312,8 @@ def check_reports(group: Group) -> None:
     print("ok       a port that fails on every node opens the pool's breaker")
     findings = replica.query("explain node five-flaps")["findings"]
     assert [one["text"] for one in findings if one["topic"] == "hold"] == ["unschedulable because of 2 conditions (port-flaps, port-flaps-daily), until they clear"], findings
-    assert sum("it clears when the machine reboots" in one["text"] for one in findings) == 2, findings
-    print("ok       navarch explain describes the faults of a counter")
+    assert sum("after the check's counter last rose" in one["text"] for one in findings) == 2, findings
+    print("ok       navarch explain describes the holds of a counter")
     line = "command send fewer-than-peers run-diagnostic name=check-gpus --wait"
     done = subprocess.run([PROGRAM, "--server", replica.address, *line.split()], capture_output=True, text=True, check=False)
     assert done.returncode != 0 and "GPU 1 has 17 of 18 NVLinks active" in done.stdout + done.stderr, done

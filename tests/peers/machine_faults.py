@@ -91,7 +91,7 @@ def check(programs: Programs, folder: pathlib.Path, remote: StallingMount | None
         run(f"ip link set switch0 {state}")
     run(f"mount -o remount,ro {folder}/disks/data")
     (folder / "disks/full/file").write_bytes(bytes(1 << 20))
-    expect("a link that flaps needs a replacement", link=["port-downed advisory", "port-flaps fault replace"])
+    expect("a link that flaps for the first time holds its node", link=["port-downed advisory", "port-flaps hold"])
     expect("a file system that became read-only needs a reboot", remount=["read-only fault reboot"])
     expect("a full disk holds its node", space=["disk-full hold"], inodes=["disk-full hold"], plugin=["scratch hold"])
     assert "DISK CRITICAL" in replica.query("get plugin")["reason"]

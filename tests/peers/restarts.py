@@ -1,30 +1,38 @@
-"""Tests that a job on a failed GPU runs again, and that its neighbors keep running, on a real Slurm and a real Kubernetes.
+"""Tests that a job runs again after a failure, and that its neighbors keep running, on a real Slurm and a real Kubernetes.
 
     NAVARCH=target/debug/navarch target/peers/bin/python tests/peers/restarts.py [--measure ROUNDS] [SCHEDULER...]
 
-With --measure, no leader is killed, and only the time from XID 79 until the job runs on the spare is printed.
+With --measure, Navarch and Slurm have their default intervals, and only the time from each kind of failure until the job runs
+on the spare is printed.
 """
 
 from __future__ import annotations
 
 import argparse
+import os
 import statistics
 import subprocess
 import sys
 import time
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from jobs import JOBS, WATCH, Followed, Kubelets
-from scheduler_fleet import Machines, Scheduler, Testbed, testbed
+from scheduler_fleet import Group, Machines, Scheduler, Testbed, testbed
 from scheduler_kubernetes import GPU, LABELS, NODES, PODS, Kubernetes
-from scheduler_slurm import ISOLATED, Slurm
+from scheduler_slurm import ISOLATED, SCRIPT, Slurm
 from schedulers import MISSING
 
 DRA = "/apis/resource.k8s.io/v1"
 DRIVER = "gpu.nvidia.com"
 # The index of the GPU for which `Machines` logs an XID.
 FAILING = 3
+FAILURES = ("hang", "crash", "dead machine")
+# How long after XID 79 a job crashes, in seconds.
+CRASH_AFTER = 3.0
+# Runs until the file `crash` appears, and then fails as a CUDA program does.
+CRASHING = "until [ -e /s/crash ]; do sleep 0.1; done; rm /s/crash; exit 1"
 # Fails slowly on a node that has a file with its name.
 EPILOG = '#!/bin/sh\n[ ! -e "/s/broken-$SLURMD_NODENAME" ] || { sleep 8; exit 1; }\n'
 
@@ -48,6 +56,13 @@ class Site(Followed):
         self.group.apply(pool | {"min_nodes": size, "spares": spares, "health": health, "workload": pool["workload"] | workload})
         self.wait("the machines", lambda: (len(self.group.nodes("active")), len(self.spares())) == (size, spares))
 
+    def time_until(self, what: str, condition: Callable[[], Any], since: float) -> float:
+        """Returns the seconds from `since` until the condition holds, which can take longer than one wait."""
+        while not condition():
+            assert time.monotonic() < since + 900, f"{what} did not come"
+            self.watch(0.1)
+        return time.monotonic() - since
+
     def spares(self) -> set[str]:
         return set(self.group.run("-o", "name", "list", "--state", "spare").split())
 
@@ -57,18 +72,30 @@ class Training:
 
     def __init__(self, bed: Testbed, **workload: Any) -> None:
         self.slurm = Slurm(bed.programs)
-        self.slurm.settings += "\nEpilog=/s/epilog"
+        self.slurm.settings = ("SlurmdTimeout=300" if Group.has_defaults else self.slurm.settings) + "\nEpilog=/s/epilog"
         (self.slurm.folder / "epilog").write_text(EPILOG)
         (self.slurm.folder / "epilog").chmod(0o755)
+        if Group.has_defaults:
+            self.install_commands()
         self.site = Site(bed, self.slurm, 3, 1, **workload)
         (self.spare,) = self.site.spares()
-        self.job = self.submit("--nodes=3", "--gpus-per-node=8", "--requeue", "--nice=500")
+        self.job = self.submit("--nodes=3", "--gpus-per-node=8", "--requeue", "--nice=500", script=CRASHING)
         self.site.wait("the job", lambda: len(self.nodes()) == 3)
         self.small = [self.submit("--gpus=1") for _ in range(6)]
         self.failed = sorted(self.nodes())[1]
 
-    def submit(self, *options: str) -> str:
-        return self.slurm.command("sbatch", "--parsable", "--output=/dev/null", "--time=60", *options, "--wrap", "sleep 3000").strip()
+    def install_commands(self) -> None:
+        """Gives the replicas Slurm's commands, which they would have on the controller's machine."""
+        folder = self.slurm.folder / "commands"
+        folder.mkdir()
+        for name in ("squeue", "scontrol"):
+            variables = "SLURM_TIME_FORMAT=%s ${SLURM_JWT:+SLURM_JWT=$SLURM_JWT}"
+            (folder / name).write_text(f'#!/bin/sh\nexec {SCRIPT} run {self.slurm.folder} env {variables} {name} "$@"\n')
+            (folder / name).chmod(0o755)
+        os.environ["PATH"] += f":{folder}"
+
+    def submit(self, *options: str, script: str = "sleep 3000") -> str:
+        return self.slurm.command("sbatch", "--parsable", "--output=/dev/null", "--time=60", *options, "--wrap", script).strip()
 
     def show(self) -> str:
         return self.slurm.command("scontrol", "show", "job", self.job)
@@ -85,24 +112,58 @@ class Training:
         self.site.wait("the kept nodes", lambda: len(self.kept()) == 3)
 
 
-def slurm_job_runs_on_the_spare(bed: Testbed, is_measured: bool) -> float:
+def time_slurm(bed: Testbed, failure: str) -> float:
     training = Training(bed)
-    if not is_measured:
-        # A node that has become the spare after an eviction is still down.
-        reason = training.site.wait("the spare's drain", lambda: training.slurm.drains()[training.spare])
-        training.slurm.command("scontrol", "update", f"NodeName=gpu-{training.spare}", "State=DOWN", f"Reason={reason}")
-    site, failed_at = training.site, time.monotonic()
+    site = training.site
+    site.watch(5)
+    failed_at = time.monotonic()
+    if failure == "dead machine":
+        site.machines.vanish(training.failed)
+        training.slurm.power_off(training.failed)
+    else:
+        site.machines.lose_gpu(training.failed)
+    if failure == "crash":
+        site.watch(CRASH_AFTER)
+        (training.slurm.folder / "crash").touch()
+    return site.time_until("the job on the spare", lambda: training.spare in training.nodes(), failed_at)
+
+
+def slurm_job_runs_on_the_spare(bed: Testbed) -> None:
+    training = Training(bed)
+    site = training.site
+    # A node that has become the spare after an eviction is still down.
+    reason = site.wait("the spare's drain", lambda: training.slurm.drains()[training.spare])
+    training.slurm.command("scontrol", "update", f"NodeName=gpu-{training.spare}", "State=DOWN", f"Reason={reason}")
     training.fail()
-    if not is_measured:
-        site.wait("the requeue", lambda: "Restarts=1" in training.show())
-        site.group.kill_leader()
+    site.wait("the kept state", lambda: len(site.group.run("-o", "name", "list", "--state", "kept").split()) == 3)
+    site.wait("the requeue", lambda: "Restarts=1" in training.show())
+    site.group.kill_leader()
     site.wait("the job on the spare", lambda: training.spare in training.nodes())
-    took = time.monotonic() - failed_at
     assert training.slurm.command("squeue", "--noheader", "--states=RUNNING", "--format=%i").split() == [training.job]
     site.wait("the job's own priority", lambda: "Nice=500" in training.show() and "navarch:nice" not in training.show())
     assert not training.kept(), training.slurm.drains()
-    bed.log(f"ok: the job runs on the spare {took:.1f} s after XID 79")
-    return took
+    bed.log("ok: a job that hangs runs on the spare")
+
+
+def crashed_slurm_job_runs_before_its_dependents(bed: Testbed) -> None:
+    training = Training(bed)
+    site, slurm = training.site, training.slurm
+    slurm.command("scancel", *training.small)
+    dependent = training.submit(f"--dependency=afterok:{training.job}")
+    site.wait("the dependent", lambda: "is waiting" in site.group.call("explain", "job", dependent).stdout)
+    assert "its nodes had no fault" in site.group.run("explain", "job", training.job)
+    site.machines.lose_gpu(training.failed)
+    (slurm.folder / "crash").touch()
+    site.wait("the job on the spare", lambda: training.spare in training.nodes())
+    assert f"afterok:{training.job}(unfulfilled)" in slurm.command("scontrol", "show", "job", dependent)
+    site.wait("the report", lambda: site.group.query("reliability")["restarted_jobs"] == 1)
+    # The second run fails for its own error.
+    (slurm.folder / "crash").touch()
+    site.watch(15)
+    assert "JobState=FAILED" in training.show() and "Restarts=1" in training.show(), training.show()
+    topics = [one["topic"] for one in site.group.query("explain", "job", training.job)["findings"]]
+    assert topics[:3] == ["hit", "restart", "ran again"], topics
+    bed.log("ok: a job that has crashed runs again once, and its dependent waits for it")
 
 
 def kept_nodes_lose_no_verdict(bed: Testbed) -> None:
@@ -150,25 +211,39 @@ def start_cluster(bed: Testbed, spares: int, uses_claims: bool, **workload: Any)
     kubernetes = Kubernetes(bed.programs)
     kubelets, site = Kubelets(kubernetes), Site(bed, kubernetes, 1, spares, **workload)
     site.kubelets = kubelets.step
-    kubernetes.api.start_component("kube-controller-manager", "--controllers=job,replicaset,resourceclaim-controller")
+    kubernetes.api.start_component("kube-controller-manager", "--controllers=job,replicaset,resourceclaim-controller,pod-garbage-collector-controller")
     for machine in site.machines.agents if uses_claims else ():
         publish_gpus(kubernetes, machine)
     return kubernetes, kubelets, site
 
 
-def job_with_a_claim_runs_on_the_spare(bed: Testbed, _: bool) -> float:
+def time_kubernetes(bed: Testbed, failure: str) -> float:
     kubernetes, kubelets, site = start_cluster(bed, 1, True)
     (spare,) = site.spares()
     policy = {"rules": [{"action": "Ignore", "onPodConditions": [{"type": "DisruptionTarget"}]}]}
     spec = {"template": {"spec": template(kubernetes, 8, True) | {"restartPolicy": "Never"}}, "podFailurePolicy": policy}
     kubernetes.api.send("POST", JOBS, {"metadata": {"name": "train"}, "spec": spec})
-    (working,) = site.wait("the Job's Pod", lambda: kubelets.running).values()
+    ((pod, working),) = site.wait("the Job's Pod", lambda: kubelets.running).items()
+    site.watch(5)
     failed_at = time.monotonic()
-    site.machines.lose_gpu(working)
-    site.wait("the Job on the spare", lambda: spare in kubelets.running.values())
-    took = time.monotonic() - failed_at
-    bed.log(f"ok: the Job runs on the spare {took:.1f} s after XID 79")
+    if failure == "dead machine":
+        kubelets.dead.add(working)
+        site.machines.vanish(working)
+    else:
+        site.machines.lose_gpu(working)
+    if failure == "crash":
+        site.watch(CRASH_AFTER)
+        ended = {"terminated": {"exitCode": 1, "finishedAt": time.strftime("%FT%TZ", time.gmtime())}}
+        container = {"name": "main", "image": "never-pulled", "imageID": "", "ready": False, "restartCount": 0, "state": ended}
+        kubernetes.api.send("PATCH", f"{PODS}/{pod}/status", {"status": {"phase": "Failed", "containerStatuses": [container]}})
+    took = site.time_until("the Job on the spare", lambda: spare in kubelets.running.values(), failed_at)
+    site.wait("the record of that", lambda: "ran again" in site.group.call("explain", "job", pod).stdout)
     return took
+
+
+def job_with_a_claim_runs_on_the_spare(bed: Testbed) -> None:
+    time_kubernetes(bed, "hang")
+    bed.log("ok: the Job runs on the spare")
 
 
 def reset_of_one_gpu_evicts_one_pod(bed: Testbed) -> None:
@@ -205,30 +280,37 @@ def pods_with_unknown_gpus_are_not_taken_for_dead(bed: Testbed) -> None:
     bed.log("ok: without a mapping, all eight Pods keep running")
 
 
-MEASURED: dict[str, Callable[[Testbed, bool], float]] = {"slurm": slurm_job_runs_on_the_spare, "kubernetes": job_with_a_claim_runs_on_the_spare}
-OTHERS: dict[str, list[Callable[[Testbed], None]]] = {
-    "slurm": [kept_nodes_lose_no_verdict],
-    "kubernetes": [reset_of_one_gpu_evicts_one_pod, pods_with_unknown_gpus_are_not_taken_for_dead],
+MEASURED: dict[str, Callable[[Testbed, str], float]] = {"slurm": time_slurm, "kubernetes": time_kubernetes}
+STORIES: dict[str, list[Callable[[Testbed], None]]] = {
+    "slurm": [slurm_job_runs_on_the_spare, crashed_slurm_job_runs_before_its_dependents, kept_nodes_lose_no_verdict],
+    "kubernetes": [job_with_a_claim_runs_on_the_spare, reset_of_one_gpu_evicts_one_pod, pods_with_unknown_gpus_are_not_taken_for_dead],
 }
 
 
 def play(name: str, story: int, is_measured: bool) -> None:
+    Group.has_defaults = is_measured
     with testbed(name) as bed:
-        if story > 0:
-            OTHERS[name][story - 1](bed)
-        elif (took := MEASURED[name](bed, is_measured)) and is_measured:
-            print(took)
+        if is_measured:
+            print(MEASURED[name](bed, FAILURES[story]))
+        else:
+            STORIES[name][story](bed)
 
 
 def run(name: str, rounds: int) -> None:
     """Plays each story in a process of its own, because Slurm needs new namespaces."""
     command = [*(ISOLATED if name == "slurm" else ()), sys.executable, __file__, name, "--measure", str(rounds), "--play"]
     if not rounds:
-        for story in range(len(OTHERS[name]) + 1):
+        for story in range(len(STORIES[name])):
             subprocess.run([*command, str(story)], check=True)
         return
-    times = [float(subprocess.check_output([*command, "0"], text=True).split()[-1]) for _ in range(rounds)]
-    print(f"{name}: XID 79 until the job runs on the spare: median {statistics.median(times):.1f} s of {rounds} rounds")
+
+    def median(story: int) -> float:
+        return statistics.median(float(subprocess.check_output([*command, str(story)], text=True).split()[-1]) for _ in range(rounds))
+
+    # The times consist of waits, so the kinds of failure can share the machine.
+    with ThreadPoolExecutor() as threads:
+        for failure, took in zip(FAILURES, threads.map(median, range(len(FAILURES))), strict=True):
+            print(f"{name}: {failure}: until the job runs on the spare: median {took:.1f} s of {rounds} rounds", flush=True)
 
 
 def main() -> None:

@@ -113,6 +113,9 @@ def print_logs(name: str, folder: pathlib.Path, group: Group | None) -> None:
 class Group:
     """Three replicas."""
 
+    has_defaults = False
+    """Whether the intervals are Navarch's defaults, instead of shorter ones."""
+
     def __init__(self, programs: Programs, cloud: str, autoscale_interval: str | None = "1s", build: str = PROGRAM) -> None:
         """An `autoscale_interval` of None selects Navarch's default. The replicas run the binary `build`."""
         self.programs, self.cloud, self.build = programs, cloud, build
@@ -125,15 +128,16 @@ class Group:
 
     def file(self, name: str, replica: str, pools: dict[str, Any]) -> str:
         intervals = {"heartbeat_interval": "5s", "heartbeat_timeout": "90s", "health_check_interval": "5s"}
+        timings = {"heartbeat": "250ms", "election_min": "1s", "election_max": "2s"}
         file = self.programs.folder / f"{name}.yaml"
         file.write_text(yaml.safe_dump({
-            "server": {"address": self.addresses[replica], **self.autoscaling, **intervals},
+            "server": {"address": self.addresses[replica], **({} if self.has_defaults else self.autoscaling | intervals)},
             "cluster": {
                 "replica": replica, "data_dir": replica, "peer_address": self.peers[replica],
                 "initial_replicas": [{"name": one, "address": address} for one, address in self.peers.items()],
-                "timings": {"heartbeat": "250ms", "election_min": "1s", "election_max": "2s"},
+                "timings": timings,
             },
-            "instance_manager": {"stale_check_interval": "1s", "min_ready_time": "1s"},
+            "instance_manager": {} if self.has_defaults else {"stale_check_interval": "1s", "min_ready_time": "1s"},
             "providers": {"cloud": {"type": "fake", "url": self.cloud}},
             "pools": pools,
         }))
@@ -328,6 +332,12 @@ class Machines:
         kill(self.agents[machine])
         self.new_boot_id(machine)
         self.start_agent(machine)
+
+    def vanish(self, machine: str) -> None:
+        """Has the cloud lose a machine without a notice."""
+        url, body = f"{self.group.cloud}/v1/admin/instances/{machine}/kill", json.dumps({"machine": "terminates"}).encode()
+        urllib.request.urlopen(urllib.request.Request(url, body, {"content-type": "application/json"})).close()
+        self.agents.pop(machine).kill()
 
     def lose_gpu(self, machine: str) -> None:
         self.log_xid(machine, 79, "GPU has fallen off the bus.")

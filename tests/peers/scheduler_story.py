@@ -161,7 +161,8 @@ class Story:
     def drain_from_both_sides(self, ours: str, theirs: str) -> None:
         group, scheduler = self.group, self.scheduler
         self.drain(ours, "a false alarm")
-        self.timed("a resume in the scheduler is seen in Navarch", lambda: scheduler.resume(ours), lambda: ours in group.nodes("active"))
+        self.timed("a drain that was ended in the scheduler is set again", lambda: scheduler.resume(ours), lambda: "set again" in scheduler.drains()[ours])
+        self.timed("navarch uncordon is seen in the scheduler", lambda: group.begin("uncordon", ours), lambda: not scheduler.drains()[ours])
         # In the background, because the command returns only when Navarch has read the drain back.
         self.timed(
             "navarch drain is seen in the scheduler",

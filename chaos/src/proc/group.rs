@@ -5,14 +5,16 @@ use std::{
     time::Duration,
 };
 
-use navarch_client::Client;
+use navarch_client::{CallOptions, Client, rpc::GetConfig};
+use navarch_proto::api;
 use tempfile::TempDir;
+use tonic::Code;
 
 use super::{
     GroupOptions, Process, ReplicaPaths, Security, free_ports,
     links::{LinkEndpoint, Links},
 };
-use crate::{error::ChaosError, host::Host, shim::FaultControls};
+use crate::{error::ChaosError, host::Host, shim::FaultControls, wait::until};
 
 /// Timeout for a new group to become ready. Generous, because test machines are busy.
 const START_LIMIT: Duration = Duration::from_secs(60);
@@ -63,6 +65,17 @@ impl Group {
             group.start_replica(index)?;
         }
         group.wait_all_ready(START_LIMIT).await?;
+        // A new group is ready just before its first leader has stored the configuration.
+        let client = group.client()?;
+        until(host, "the first configuration", START_LIMIT, || async {
+            let (request, options) = (api::GetConfigRequest::default(), CallOptions::default());
+            match client.call::<GetConfig>(request, &options).await {
+                Err(error) if error.code() == Code::NotFound => Err(error.to_string()),
+                // A group can require a token that only its test knows.
+                _ => Ok(()),
+            }
+        })
+        .await?;
         Ok(group)
     }
 

@@ -70,7 +70,7 @@ async fn watch(shared: &Shared, program: &Path) {
     let mut repair = None;
     loop {
         // Skip the poll during a GPU reset, because DCGM is stopped then.
-        if !shared.is_resetting_gpus() {
+        if !shared.has_released_driver() {
             if !is_watching {
                 // Enable all of DCGM's health watches (`-s a`) on all GPUs (`-g 0`).
                 is_watching =
@@ -113,7 +113,7 @@ async fn poll(shared: &Shared, program: &Path, monitor: &mut Monitor) -> Result<
     let links =
         run_dcgmi(shared, program, &["nvlink", "-s"]).await.ok().and_then(|text| links_up(&text));
     let found = incidents(&run_dcgmi(shared, program, &["health", "-g", "0", "-c", "-j"]).await?)?;
-    if shared.is_resetting_gpus() {
+    if shared.has_released_driver() {
         // A GPU reset began during this poll and takes the NVLinks down, so discard the results.
         return Ok(());
     }

@@ -92,7 +92,7 @@ impl<'a> Collection<'a> {
             let result = if !is_new {
                 // The report is not repeated, because it may be what stopped the machine.
                 Err("may be incomplete: the agent has restarted".to_owned())
-            } else if limit.is_zero() || shared.is_resetting_gpus() {
+            } else if limit.is_zero() || shared.has_released_driver() {
                 Err("was skipped: a repair would no longer wait for it".to_owned())
             } else {
                 vendor_report::run(program, &work_dir, &shared.clock, limit).await

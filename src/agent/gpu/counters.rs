@@ -1,5 +1,6 @@
 use std::collections::{BTreeMap, HashMap};
 
+use navarch_agent_protocol::{EARLIER, REPEAT_OF};
 use navarch_proto::{
     api::{HealthEvent, HealthEventType, HealthWatchSystem},
     timestamp::from_unix_ms,
@@ -13,6 +14,8 @@ use crate::outbox::{GpuCounters, SavedCounters};
 const COOLED_BY: u32 = 5;
 /// Degrees Celsius by which a hot GPU must heat up further before it is reported again.
 const HOTTER_BY: u32 = 3;
+/// How often the event of a GPU that stays hot is repeated. Its node is held for twice as long.
+const REPEAT_HEAT_MS: u64 = 300_000;
 /// Number of tracked GPUs above which the counters of removed GPUs are discarded.
 const MAX_TRACKED_GPUS: usize = 256;
 
@@ -31,6 +34,8 @@ struct GpuState {
     uncorrected: Option<u64>,
     /// The temperature in the last thermal event, or `None` if the GPU is not overheating.
     reported: Option<u32>,
+    /// The time of that event, and of its last repetition.
+    heat_ms: (u64, u64),
     /// Whether this agent process has read the GPU, as opposed to only loading its saved counters.
     is_present: bool,
 }
@@ -73,6 +78,17 @@ impl Counters {
         counters.read(reading)
     }
 
+    /// Returns the event for the uncorrected errors of a GPU that no agent has read before. Call this
+    /// before [`Self::read`].
+    pub(crate) fn first_errors(&self, reading: &GpuReading) -> Option<HealthEvent> {
+        let count = reading.uncorrected.filter(|_| !self.known.contains_key(&reading.gpu_uuid))?;
+        let mut events = Self::earlier_errors(reading).into_iter();
+        let mut event = events.find(|one| one.event_type() == HealthEventType::EccDbe)?;
+        event.event_id = format!("ecc-{}-{}-{count}", self.boot, reading.gpu_uuid);
+        event.metrics.insert(EARLIER.to_owned(), true.to_string());
+        Some(event)
+    }
+
     /// Returns events for the changes since the GPU's previous reading, which may predate an agent
     /// restart. A GPU's first reading only sets the baseline for its error counters.
     pub(crate) fn read(&mut self, reading: &GpuReading) -> Vec<HealthEvent> {
@@ -80,48 +96,71 @@ impl Counters {
         let before = (known.corrected, known.uncorrected);
         known.is_present = true;
         let mut events = Vec::new();
-        let mut push = |event_type: HealthEventType, system: HealthWatchSystem, text, metrics| {
-            events.push(HealthEvent {
-                timestamp: Some(from_unix_ms(reading.wall_ms)),
-                gpu_index: reading.gpu_index,
-                gpu_uuid: reading.gpu_uuid.clone(),
-                system: system.into(),
-                event_type: event_type.into(),
-                message: text,
-                metrics,
-                event_id: String::new(),
-            });
-        };
         let memory = HealthWatchSystem::Mem;
         if let Some(more) = increase(&mut known.uncorrected, reading.uncorrected) {
             let text = format!("{more} uncorrected memory errors");
-            push(HealthEventType::EccDbe, memory, text, one("ecc_dbe_count", more));
+            events.push(event(
+                reading,
+                (HealthEventType::EccDbe, memory),
+                text,
+                one("ecc_dbe_count", more),
+            ));
         }
         if let Some(more) = increase(&mut known.corrected, reading.corrected) {
             let text = format!("{more} corrected memory errors");
-            push(HealthEventType::EccSbe, memory, text, one("ecc_sbe_count", more));
+            events.push(event(
+                reading,
+                (HealthEventType::EccSbe, memory),
+                text,
+                one("ecc_sbe_count", more),
+            ));
         }
-        if let (Some(now), Some(limit)) = (reading.temperature, reading.slowdown) {
-            let hotter = known.reported.is_none_or(|reported| now >= reported + HOTTER_BY);
-            if now >= limit && hotter {
-                known.reported = Some(now);
-                let text =
-                    format!("GPU temperature is {now} degrees; the hardware slows down at {limit}");
-                let metrics = one("temperature", now.into());
-                push(HealthEventType::Thermal, HealthWatchSystem::Thermal, text, metrics);
-            }
-            if now + COOLED_BY <= limit {
-                known.reported = None;
-            }
-        } else if known
-            .reported
-            .zip(reading.temperature)
-            .is_some_and(|(reported, now)| now + COOLED_BY <= reported)
-        {
-            known.reported = None;
-        }
+        events.extend(known.read_temperature(reading));
         self.changed |= before != (known.corrected, known.uncorrected);
         events
+    }
+}
+
+impl GpuState {
+    /// Returns an event if the GPU has become too hot or hotter, or has stayed too hot for a while.
+    fn read_temperature(&mut self, reading: &GpuReading) -> Option<HealthEvent> {
+        let now = reading.temperature?;
+        if reading.slowdown.or(self.reported).is_some_and(|limit| now + COOLED_BY <= limit) {
+            self.reported = None;
+        }
+        let limit = reading.slowdown.filter(|limit| now >= *limit)?;
+        let text = format!("GPU temperature is {now} degrees; the hardware slows down at {limit}");
+        let kind = (HealthEventType::Thermal, HealthWatchSystem::Thermal);
+        let mut event = event(reading, kind, text, one("temperature", now.into()));
+        let id = |at_ms: u64| format!("heat-{}-{at_ms}", reading.gpu_uuid);
+        if self.reported.is_none_or(|reported| now >= reported + HOTTER_BY) {
+            (self.reported, self.heat_ms) = (Some(now), (reading.wall_ms, reading.wall_ms));
+            event.event_id = id(reading.wall_ms);
+        } else if reading.wall_ms.abs_diff(self.heat_ms.1) >= REPEAT_HEAT_MS {
+            self.heat_ms.1 = reading.wall_ms;
+            event.metrics.insert(REPEAT_OF.to_owned(), id(self.heat_ms.0));
+        } else {
+            return None;
+        }
+        Some(event)
+    }
+}
+
+fn event(
+    reading: &GpuReading,
+    (event_type, system): (HealthEventType, HealthWatchSystem),
+    message: String,
+    metrics: HashMap<String, String>,
+) -> HealthEvent {
+    HealthEvent {
+        timestamp: Some(from_unix_ms(reading.wall_ms)),
+        gpu_index: reading.gpu_index,
+        gpu_uuid: reading.gpu_uuid.clone(),
+        system: system.into(),
+        event_type: event_type.into(),
+        message,
+        metrics,
+        event_id: String::new(),
     }
 }
 

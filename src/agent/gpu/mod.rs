@@ -48,10 +48,11 @@ pub use events::{GpuEvents, GpuReading};
 pub use fake::FakeGpus;
 pub use links::{Fabric, GpuLinks};
 pub(super) use losses::GPU_LOST;
+pub(super) use navarch_agent_protocol::pci_address::PciAddress;
 pub use none::NoGpus;
 pub use nvml::NvmlGpus;
 use nvml_library::NvmlLibrary;
-pub(super) use pci::{GpuMap, PciAddress};
+pub(super) use pci::GpuMap;
 pub(super) use probe::GpuProbe;
 #[doc(hidden)]
 pub use reset::reset;

@@ -51,7 +51,7 @@ impl NvmlLibrary {
         match (&state.nvml, &state.fault) {
             (Some(nvml), _) => Ok(Arc::clone(nvml)),
             (None, Some(fault)) => Err(GpuError(fault.reason.clone())),
-            (None, None) => Err(GpuError("the GPUs are being reset".to_owned())),
+            (None, None) => Err(GpuError("the agent has released the GPU driver".to_owned())),
         }
     }
 

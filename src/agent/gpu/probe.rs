@@ -1,4 +1,9 @@
-use std::{io, path::PathBuf, sync::Arc, time::Duration};
+use std::{
+    io,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
 
 use navarch_host::{Clock, Instant, Mutex, Spawner};
 use navarch_proto::api::{GpuInfo, GpuMetrics};
@@ -67,6 +72,10 @@ impl GpuProbe {
     /// Compares the source's GPUs with the PCI bus in `sys_dir`, unless the operator expects none.
     pub(crate) fn with_bus(self, sys_dir: Option<PathBuf>, expected: Option<usize>) -> Self {
         Self { sys_dir: sys_dir.filter(|_| expected != Some(0)), ..self }
+    }
+
+    pub(crate) fn sys_dir(&self) -> Option<&Path> {
+        self.sys_dir.as_deref()
     }
 
     pub(crate) fn bus(&self) -> BusGpus {

@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use navarch_agent_protocol::REPEAT_OF;
+use navarch_agent_protocol::{EARLIER, PCI_ADDRESS, REPEAT_OF};
 use navarch_host::{Clock, FileLimit, Mutex, Spawner};
 use navarch_proto::{
     api::{HealthEvent, HealthEventType, HealthWatchSystem},
@@ -16,6 +16,7 @@ use navarch_proto::{
 
 use super::{
     burst::Novelty,
+    earlier::first_lines,
     fault::{Fault, Faults},
     line::Line,
     reader::{NewRecords, Reader},
@@ -168,11 +169,21 @@ impl Follower {
         if self.position.is_some() {
             return Ok(());
         }
+        let earlier =
+            first_lines(&self.path, &self.proc_dir, reader.position()).unwrap_or_default();
+        let events = earlier.into_iter().map(|(position, line, fault)| {
+            // A line without a time may be as old as the boot.
+            let (id, at_us) = (id_of(&position, &line), line.at_us.or(Some(0)));
+            let mut event = self.event(fault, id, &Line { at_us, ..line });
+            event.metrics.insert(EARLIER.to_owned(), true.to_string());
+            event
+        });
+        let events = events.collect();
         // The reader starts at the end of the log, so every line that it returns is new.
         self.caught_up_ms = Some(self.clock.wall_ms());
         // Save the initial position immediately, so that lines logged while the agent is down are
         // read after a restart.
-        self.outbox.add_from_log(Vec::new(), reader.position().clone())
+        self.outbox.add_from_log(events, reader.position().clone())
     }
 
     fn take(&mut self, poll: NewRecords, lost: u64) -> Result<(), NotAdded> {
@@ -238,7 +249,13 @@ impl Follower {
 /// Converts a fault to an event without a time or an ID.
 pub(super) fn event_of(fault: Fault, gpus: &GpuMap) -> HealthEvent {
     let at = |address| gpus.at(address).unwrap_or((-1, String::new()));
-    let base = match fault {
+    let unknown = match &fault {
+        Fault::Xid(super::Xid { address, .. }) | Fault::NotStarted { address, .. } => {
+            Some(*address).filter(|address| gpus.at(*address).is_none())
+        }
+        Fault::Switch { .. } => None,
+    };
+    let mut base = match fault {
         Fault::Xid(xid) => {
             let (gpu_index, gpu_uuid) = at(xid.address);
             HealthEvent {
@@ -274,6 +291,7 @@ pub(super) fn event_of(fault: Fault, gpus: &GpuMap) -> HealthEvent {
             ..HealthEvent::default()
         },
     };
+    base.metrics.extend(unknown.map(|address| (PCI_ADDRESS.to_owned(), address.to_string())));
     let system = match base.system() {
         HealthWatchSystem::Unknown => HealthWatchSystem::Driver,
         known => known,
@@ -367,7 +385,7 @@ mod tests {
     #[tokio::test]
     async fn kernel_log_xids_are_reported_exactly_once_across_restarts() {
         let node = Node { directory: tempfile::tempdir().unwrap() };
-        node.write(&fallen("65"));
+        node.write("");
         let (outbox, log) = node.start("state").await;
         until("the watch", || log.watch() == LogWatch::Watching { lost: 0 }).await;
         // A line written from user space must be ignored, even if it imitates the driver.
@@ -400,8 +418,11 @@ mod tests {
         );
         drop((outbox, log));
         let (fresh, _log) = node.start("another state").await;
-        Clock::system().sleep(POLL_INTERVAL * 2).await;
-        assert_eq!(fresh.counts().0, 0, "without a saved position, old lines should be skipped");
+        until("the earlier XIDs", || fresh.counts().0 > 0).await;
+        let earlier = fresh.batch(10).unwrap().events;
+        assert!(earlier.iter().all(|one| one.metrics.contains_key(EARLIER)), "{earlier:?}");
+        assert_eq!((earlier.len(), &earlier[0].event_id), (2, &event.event_id));
+        assert_eq!(earlier[1].metrics[PCI_ADDRESS], "0000:99:00");
     }
 
     #[test]

@@ -7,7 +7,7 @@
 //! | `reader` | Reads `/dev/kmsg` or a log file from a saved position |
 //! | [`LogTail`] (`tail`) | Hands new lines to the checks of the machine |
 //! | `recent` | Reads the latest lines about the hardware, as evidence |
-//! | `earlier` | Reads the GPU faults of this boot, for a one-time check |
+//! | `earlier` | Reads the GPU faults of this boot, for a first start or a one-time check |
 //! | `line` | Parses one log record |
 //! | `fault` | Recognizes and deduplicates fault messages |
 //! | `burst`, `stamp` | Groups the lines of one fault by their timestamps |
@@ -28,6 +28,6 @@ mod xid;
 
 pub(super) use earlier::earlier_events;
 pub(super) use follow::{KernelLog, LogOptions, LogWatch};
-pub(super) use recent::hardware_lines;
+pub(super) use recent::{earlier_lines, hardware_lines};
 pub(super) use tail::LogTail;
 pub(super) use xid::Xid;

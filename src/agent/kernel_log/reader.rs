@@ -1,7 +1,7 @@
 use std::{
     fs::{self, File, Metadata, OpenOptions},
     io::{self, BufRead as _, BufReader, Read as _, Seek as _, SeekFrom},
-    os::unix::fs::{FileTypeExt as _, MetadataExt as _, OpenOptionsExt as _},
+    os::unix::fs::{FileExt as _, FileTypeExt as _, MetadataExt as _, OpenOptionsExt as _},
     path::{Path, PathBuf},
 };
 
@@ -15,6 +15,8 @@ const NONBLOCKING: i32 = rustix::fs::OFlags::NONBLOCK.bits().cast_signed();
 const MAX_RECORD: usize = 8 << 10;
 /// Maximum number of bytes read from a log file per poll, which is also the maximum line length.
 const MAX_READ: usize = 64 << 10;
+/// How much of a log file's first line identifies its content.
+const HEAD_BYTES: usize = 256;
 /// Number of consecutive polls (10 seconds) for which the log file may be missing before an error
 /// is returned.
 const MAX_MISSING: u32 = 50;
@@ -60,26 +62,19 @@ impl Reader {
     /// without a position, at the end. If the file was rotated in the meantime, the old file is
     /// read to its end first. In a file, the lines before the last boot are skipped.
     pub(super) fn open(path: &Path, proc_dir: &Path, known: Option<&Position>) -> io::Result<Self> {
-        let metadata = fs::metadata(path)?;
-        let device = metadata.file_type().is_char_device();
-        let mut options = OpenOptions::new();
-        options.read(true);
-        let mut log = if device {
-            options.custom_flags(NONBLOCKING);
-            boot_id(proc_dir)?
-        } else {
-            log_of(&metadata)
-        };
-        let mut file = options.open(path)?;
-        let mut next = known.filter(|known| known.log == log).map_or(0, |known| known.next);
+        let device = fs::metadata(path)?.file_type().is_char_device();
+        let flags = if device { NONBLOCKING } else { 0 };
+        let mut file = OpenOptions::new().read(true).custom_flags(flags).open(path)?;
+        let mut log = if device { boot_id(proc_dir)? } else { log_of(&file)? };
+        let mut next = known.filter(|known| known.is_in(&log)).map_or(0, |known| known.next);
         let of_file = known.filter(|_| !device);
         if let Some(boot) = of_file.and_then(|_| last_boot(&file, next)) {
             next = boot;
-        } else if let Some(known) = of_file.filter(|known| known.log != log)
+        } else if let Some(known) = of_file.filter(|known| !known.is_in(&log))
             && let Some(moved) = find_rotated(path, known)
         {
             next = last_boot(&moved, known.next).unwrap_or(known.next);
-            (file, log) = (moved, known.log.clone());
+            (log, file) = (log_of(&moved)?, moved);
         }
         let kind = match device {
             true => Kind::Device,
@@ -97,7 +92,8 @@ impl Reader {
     /// Opens the kernel's buffer at its oldest record, or a log file `bytes` before its end.
     pub(super) fn open_recent(path: &Path, proc_dir: &Path, bytes: u64) -> io::Result<Self> {
         let metadata = fs::metadata(path)?;
-        let start = Position { log: log_of(&metadata), next: metadata.len().saturating_sub(bytes) };
+        let start =
+            Position { log: inode_of(&metadata), next: metadata.len().saturating_sub(bytes) };
         Self::open(path, proc_dir, Some(&start))
     }
 
@@ -164,9 +160,16 @@ impl Reader {
         let Kind::Plain(plain) = &mut self.kind else {
             return Ok(NewRecords::default());
         };
+        let log = log_of(&self.file)?;
+        if !self.position.is_in(&log) || self.file.metadata()?.len() < self.position.next {
+            // The file was emptied in place.
+            plain.begun.clear();
+            self.position.next = self.file.seek(SeekFrom::Start(0))?;
+        }
+        self.position.log = log;
         // Check for rotation before reading, so that the read includes everything logged before the
         // switch to the new file.
-        let successor = plain.successor(&self.position)?;
+        let successor = plain.successor(&self.file)?;
         let mut poll = NewRecords::default();
         let mut bytes = vec![0; MAX_READ];
         let count = self.file.read(&mut bytes)?;
@@ -188,7 +191,7 @@ impl Reader {
                 self.position.next += line.len() as u64;
                 poll.push(&self.position, &line);
             }
-            self.position = Position { log: log_of(&file.metadata()?), next: 0 };
+            self.position = Position { log: log_of(&file)?, next: 0 };
             self.file = file;
             poll.more = true;
         }
@@ -212,10 +215,9 @@ impl NewRecords {
 }
 
 impl Plain {
-    /// Returns the log file to continue with after a rotation or truncation. After a rotation, the
-    /// new file is returned only once it is nonempty, because until then the logger may still write
-    /// to the old file. After a truncation, the same file is returned.
-    fn successor(&mut self, position: &Position) -> io::Result<Option<File>> {
+    /// Returns the log file to continue with after a rotation. The new file is returned only once it is
+    /// nonempty, because until then the logger may still write to the `current` one.
+    fn successor(&mut self, current: &File) -> io::Result<Option<File>> {
         let metadata = match fs::metadata(&self.path) {
             Ok(metadata) => metadata,
             // The file is briefly missing during log rotation.
@@ -226,10 +228,7 @@ impl Plain {
             Err(error) => return Err(error),
         };
         self.missing = 0;
-        let follows = match log_of(&metadata) == position.log {
-            true => metadata.len() < position.next,
-            false => metadata.len() > 0,
-        };
+        let follows = metadata.len() > 0 && inode_of(&metadata) != inode_of(&current.metadata()?);
         follows.then(|| File::open(&self.path)).transpose()
     }
 }
@@ -254,9 +253,28 @@ fn last_boot(mut file: &File, from: u64) -> Option<u64> {
     boot
 }
 
-/// Returns a log file's identity (device and inode), which changes on rotation.
-fn log_of(metadata: &Metadata) -> String {
+fn inode_of(metadata: &Metadata) -> String {
     format!("file {}:{}", metadata.dev(), metadata.ino())
+}
+
+/// Returns a log file's identity: its inode, which changes on rotation, and a checksum of its first line
+/// once it has one, which changes if the file is emptied in place.
+fn log_of(file: &File) -> io::Result<String> {
+    let mut head = [0; HEAD_BYTES];
+    let count = file.read_at(&mut head, 0)?;
+    let end = head[..count].iter().position(|byte| *byte == b'\n');
+    let inode = inode_of(&file.metadata()?);
+    Ok(match end.or((count == HEAD_BYTES).then_some(count)) {
+        Some(end) => format!("{inode} {:08x}", crc32fast::hash(&head[..end])),
+        None => inode,
+    })
+}
+
+impl Position {
+    /// Returns whether this is a position in `log`, which may have got its first line since.
+    fn is_in(&self, log: &str) -> bool {
+        log == self.log || log.rsplit_once(' ').is_some_and(|(inode, _)| inode == self.log)
+    }
 }
 
 /// Finds the rotated file that `known` refers to, by searching the log's directory for its inode.
@@ -264,12 +282,17 @@ fn find_rotated(path: &Path, known: &Position) -> Option<File> {
     if !known.log.starts_with("file ") {
         return None;
     }
-    let is_it = |metadata: &Metadata| log_of(metadata) == known.log && metadata.len() >= known.next;
+    let is_it = |metadata: &Metadata| {
+        metadata.is_file()
+            && known.log.starts_with(&inode_of(metadata))
+            && metadata.len() >= known.next
+    };
     let directory = path.parent().filter(|directory| !directory.as_os_str().is_empty());
     let entries = fs::read_dir(directory.unwrap_or(Path::new("."))).ok();
-    let mut entries = entries.into_iter().flatten().flatten();
-    let found = entries.find(|entry| entry.metadata().is_ok_and(|metadata| is_it(&metadata)));
-    let file = found.and_then(|entry| File::open(entry.path()).ok());
+    let entries = entries.into_iter().flatten().flatten();
+    let found = entries.filter(|entry| entry.metadata().is_ok_and(|metadata| is_it(&metadata)));
+    let mut files = found.filter_map(|entry| File::open(entry.path()).ok());
+    let file = files.find(|file| log_of(file).is_ok_and(|log| known.is_in(&log)));
     if file.is_none() {
         let path = path.display();
         tracing::warn!(

@@ -54,6 +54,20 @@ fn kernel_log_reader_resumes_from_saved_position() {
 }
 
 #[test]
+fn file_that_is_emptied_in_place_is_read_from_its_start_even_if_it_has_grown_again() {
+    let directory = tempfile::tempdir().unwrap();
+    let path = directory.path().join("kmsg");
+    append(&path, "");
+    let mut running = open(&path, None);
+    append(&path, "old\n");
+    assert_eq!(all(&mut running), ["old"]);
+    let known = running.position().clone();
+    fs::write(&path, "first\nsecond\n").unwrap();
+    assert_eq!(all(&mut open(&path, Some(&known))), ["first", "second"]);
+    assert_eq!(all(&mut running), ["first", "second"]);
+}
+
+#[test]
 fn lines_that_were_logged_before_the_last_boot_are_skipped() {
     let directory = tempfile::tempdir().unwrap();
     let path = directory.path().join("kern.log");

@@ -42,6 +42,19 @@ pub(super) fn read_recent(
     Ok(())
 }
 
+/// Calls `take` with the text of each of the kernel's latest lines of this boot. This function blocks.
+pub(crate) fn earlier_lines(
+    path: &Path,
+    proc_dir: &Path,
+    mut take: impl FnMut(&str),
+) -> io::Result<()> {
+    read_recent(path, proc_dir, |_, line| {
+        if line.from_kernel {
+            take(&line.text);
+        }
+    })
+}
+
 /// Returns the latest hardware lines of this boot, oldest first. This function blocks.
 pub(crate) fn hardware_lines(path: &Path, proc_dir: &Path) -> io::Result<Vec<String>> {
     let mut lines = FairQueue::default();

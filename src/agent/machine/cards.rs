@@ -11,6 +11,7 @@ use super::{
     files::{Files, Reading, optional},
     scan::Scan,
 };
+use crate::adapter_guids;
 
 /// The maximum number of physical ports per card. A card with more is in switchdev mode, in which
 /// all ports but the first represent short-lived virtual functions.
@@ -133,6 +134,9 @@ pub(super) fn list(
             let mut ports = scan.files.names(&path.join("ports")).unwrap_or_default();
             if ports.len() > MAX_PORTS {
                 ports.truncate(1);
+            }
+            if let Ok(guid) = scan.files.parsed(&path.join("node_guid"), adapter_guids::parse) {
+                scan.memory.identify(&address, guid);
             }
             let interfaces = known.map(|card| card.interfaces.clone()).unwrap_or_default();
             let mut card = Card { name, address, path, ports, interfaces };

@@ -2,7 +2,7 @@
 
 use navarch_fleet::CoverageState::{self, Absent, Off, Unreadable, Watched};
 
-use super::coverage::Coverage;
+use super::coverage::{Coverage, KERNEL_LOG};
 use crate::{
     AgentConfig,
     gpu::{DriverFaultKind, GpuProbe, XidWatch},
@@ -19,6 +19,9 @@ pub(super) fn note(coverage: &mut Coverage, probe: &GpuProbe, config: &AgentConf
     let (state, reason) = match (source.driver_fault(), source.xid_watch()) {
         (Some(_), _) | (_, XidWatch::NoGpus) => (Absent, "NVML is not running".to_owned()),
         (None, XidWatch::Watching) => (Watched, String::new()),
+        (None, XidWatch::Blind(reason)) if coverage.is_watched(KERNEL_LOG) => {
+            (Absent, format!("{reason}; the kernel log has the XIDs"))
+        }
         (None, XidWatch::Blind(reason)) => (Unreadable, reason),
     };
     coverage.note("gpu-events", state, &reason);

@@ -21,6 +21,12 @@ pub(super) fn check(scan: &mut Scan<'_>, gpus: &[GpuLinks]) {
         gpu_fabric::check(scan, gpu, gpus.len(), (part, &name));
         check_slowdown(scan, gpu, (part, &name));
     }
+    let usual = scan.settings.majority_gpus as usize;
+    if (1..usual).contains(&gpus.len()) {
+        let message =
+            format!("{} GPUs were found, but most nodes of this type have {usual}", gpus.len());
+        scan.note("gpu-missing", MACHINE, State::Held, message);
+    }
     let total: Option<u32> = gpus.iter().map(|gpu| gpu.nvlinks).sum();
     let Some(total) = total.filter(|_| !gpus.is_empty()) else { return };
     scan.memory.best("nvlinks", total);
@@ -30,7 +36,8 @@ pub(super) fn check(scan: &mut Scan<'_>, gpus: &[GpuLinks]) {
         .any(|one| one.check == "nvlink-down" && !matches!(one.state, State::Good | State::Held));
     let expected = scan.expected("nvlinks", |one| one.nvlinks, total);
     if let Some(expected) = expected.filter(|one| total < one.count && !is_explained) {
-        let (state, wanted, source) = (scan.absent(), expected.count, expected.source);
+        let (state, wanted, source) =
+            (expected.shortfall(scan.absent()), expected.count, expected.source);
         let message =
             format!("the GPUs have {total} active NVLinks, but {wanted} are expected, {source}");
         scan.note("nvlink-down", MACHINE, state, message);

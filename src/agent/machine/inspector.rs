@@ -17,16 +17,16 @@ use super::{
     coverage::{Coverage, KERNEL_LOG, SYSFS},
     files::Files,
     gpus, log_messages,
-    memory::Memory,
+    memory::{Memory, Period},
     mount_table::Mount,
     mounts, nvme, pci, port_addresses, port_counters, port_moves, ports, ram, results,
-    scan::{Finding, Scan},
+    scan::{Finding, Scan, State},
     sensors::{self, Readout},
     versions::{self, Facts},
 };
 use crate::{
     gpu::{GpuError, GpuLinks},
-    kernel_log::LogTail,
+    kernel_log::{LogTail, earlier_lines},
     system::boot_id,
 };
 
@@ -120,6 +120,17 @@ fn usable_sysfs<'a>(scan: &mut Scan<'_>, sys: Option<&'a Path>) -> Option<&'a Pa
     None
 }
 
+/// Applies what operators have done, and returns the period that the counters are in now. The increases
+/// that the first reading of a period finds may belong to the last one.
+fn begin_period(scan: &mut Scan<'_>) -> Period {
+    let settings = scan.settings;
+    settings.cleared_checks.iter().for_each(|check| scan.memory.accept(check));
+    let is_excused = scan.absent() == State::Starting || settings.in_maintenance;
+    let period = Period { is_excused, released_ms: settings.released_ms };
+    scan.is_excused = is_excused || scan.memory.period != period;
+    period
+}
+
 fn check_ports(
     scan: &mut Scan<'_>,
     sys: &Path,
@@ -147,7 +158,15 @@ fn check_ports(
 fn read_log(scan: &mut Scan<'_>, log: Option<&mut LogTail>, paths: &Paths, mounts: &[Mount]) {
     let Some(log) = log else { return scan.turned_off(KERNEL_LOG, "--kmsg is none") };
     let sys = paths.sys_dir.as_deref().unwrap_or(Path::new("/sys"));
-    match log.read(|line| log_messages::read(scan, sys, mounts, line)) {
+    let is_first = log.position().is_none();
+    let mut read = log.read(|line| log_messages::read(scan, sys, mounts, line));
+    if let Some(path) = paths.kernel_log.as_ref().filter(|_| is_first && read.is_ok()) {
+        scan.is_earlier = true;
+        let take = |line: &str| log_messages::read(scan, sys, mounts, line);
+        read = earlier_lines(path, &paths.proc_dir, take).map_err(|error| error.to_string());
+        scan.is_earlier = false;
+    }
+    match read {
         Ok(()) => scan.watched(KERNEL_LOG),
         Err(why) => scan.unreadable(KERNEL_LOG, &why),
     }
@@ -230,7 +249,10 @@ impl Inspector {
             findings: Vec::new(),
             coverage: Default::default(),
             is_once: !round.waits,
+            is_excused: false,
+            is_earlier: false,
         };
+        let period = begin_period(&mut scan);
         let (mut drives, mounts) = (Vec::new(), mounts::check(&mut scan, sys));
         let watches_root = sys.is_some();
         let sys = usable_sysfs(&mut scan, sys);
@@ -258,6 +280,9 @@ impl Inspector {
         mounts::check_space(&mut scan, &mounts, watches_root);
         sensors::check(&mut scan, sys, &self.bmc);
         versions::check(&mut scan, sys, (cards, &drives, links), &mut self.facts);
+        if std::mem::replace(&mut scan.memory.period, period) != period {
+            scan.memory.count_anew();
+        }
         (self.slow_findings, self.coverage) = (scan.findings, scan.coverage);
         findings
     }

@@ -55,7 +55,21 @@ pub(super) fn read(scan: &mut Scan<'_>, sys: &Path, mounts: &[Mount], line: &str
     read_memory(scan, message);
     // Source: `kernel/watchdog.c`. A job or a paused virtual machine can cause a lockup too.
     if message.has(&["soft lockup - CPU#", "Watchdog detected hard LOCKUP"]) {
-        scan.keep(WARNING, ("cpu", "cpu"), message.quoted(), DAY_MS);
+        read_lockup(scan, message);
+    }
+}
+
+/// One lockup is a warning. Repeated ones hold the node until they have stopped.
+fn read_lockup(scan: &mut Scan<'_>, message: Message<'_>) {
+    const LIMIT: u64 = 5;
+    const WINDOW_MS: u64 = 600_000;
+    scan.keep(WARNING, ("cpu", "cpu"), message.quoted(), DAY_MS);
+    let tally = scan.memory.tallies.entry("cpu lockups".to_owned()).or_default();
+    tally.add((!scan.is_earlier && !scan.is_once).into(), scan.now_ms);
+    tally.forget(scan.now_ms, WINDOW_MS);
+    if tally.within(WINDOW_MS, scan.now_ms) > LIMIT {
+        let message = format!("more than {LIMIT} lockups within 10 minutes; {}", message.quoted());
+        scan.keep(ERROR, ("cpu", "cpu"), message, WINDOW_MS);
     }
 }
 

@@ -13,6 +13,8 @@ pub(super) struct Memory {
     pub(super) boot_id: String,
     /// The fabric ports that have been active, by PCI address and port number.
     pub(super) ports: BTreeMap<String, KnownPort>,
+    /// The GUID of each fabric card, by PCI address.
+    pub(super) guids: BTreeMap<String, u64>,
     /// The ports that were active until an administrator disabled them, in this boot or an earlier
     /// one.
     pub(super) turned_off: BTreeSet<String>,
@@ -39,13 +41,16 @@ pub(super) struct Memory {
     pub(super) sensors: BTreeMap<String, String>,
     /// The highest value seen for each measurement, such as a link's width.
     pub(super) best: BTreeMap<String, u32>,
-    /// The expected device counts, carried over from a boot in which a device went missing. Each
-    /// applies until the machine has that many devices again, so that a reboot alone does not count
-    /// as a successful repair.
+    /// The device counts of the last boot, and the widths of the links that were narrow at its end. Each
+    /// is expected until the machine has reached it again.
     pub(super) owed: BTreeMap<String, u32>,
     /// The local file systems that have been writable at any time since boot.
     pub(super) writable: BTreeSet<String>,
     pub(super) tallies: BTreeMap<String, Tally>,
+    /// The circumstances under which the tallies were counted.
+    pub(super) period: Period,
+    /// When a counter first exceeded its check's limit in the last day, by component and check.
+    pub(super) episodes: BTreeMap<String, u64>,
     /// Problems caused by a one-time event (a kernel log message or a counter increase) that stay
     /// active afterward, by check and component.
     pub(super) lasting: BTreeMap<String, BTreeMap<String, Lasting>>,
@@ -109,6 +114,27 @@ pub(super) struct Lasting {
     /// The counter increase that caused the problem, if any. The problem clears if the check's
     /// limit is raised to this value.
     pub(super) increase: Option<u64>,
+    #[serde(default)]
+    pub(super) effect: Effect,
+}
+
+/// The most that a problem may do to its node.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(super) enum Effect {
+    Warning,
+    Hold,
+    /// The action of its check.
+    #[default]
+    Action,
+}
+
+/// A time in which a machine's counters count together.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Period {
+    /// Whether the machine is booting or in maintenance, which can make counters rise.
+    pub(super) is_excused: bool,
+    /// When the last maintenance ended, which also shows one that the agent has missed.
+    pub(super) released_ms: u64,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
@@ -122,6 +148,15 @@ pub(super) struct Open {
     pub(super) cleared_ms: Option<u64>,
 }
 
+const OF_PORTS: &[&str] = &["port-down", "port-missing", "port-rate"];
+/// The device counts, each with the checks that compare it.
+const COUNTS: [(&str, &[&str]); 4] = [
+    ("ports", OF_PORTS),
+    ("gbps", OF_PORTS),
+    ("nvme", &["nvme-down", "nvme-missing"]),
+    ("nvlinks", &["nvlink-down"]),
+];
+
 impl Memory {
     /// Returns the state to use in boot `boot_id`. After a reboot, only the expected device counts,
     /// the disabled and the lent ports, the kernel log position and the settings are kept.
@@ -129,27 +164,55 @@ impl Memory {
         if boot_id == self.boot_id {
             return self;
         }
-        let has_failed = |checks: &[&str]| {
-            let open = checks.iter().filter_map(|check| self.open.get(*check));
-            open.flat_map(BTreeMap::values).any(|one| one.cleared_ms.is_none())
-        };
-        let of_ports: &[&str] = &["port-down", "port-missing", "port-rate", "card-fault"];
-        let counts = [
-            ("ports", of_ports),
-            ("gbps", of_ports),
-            ("nvme", &["nvme-down", "nvme-missing"]),
-            ("nvlinks", &["nvlink-down"]),
-        ];
-        let owed = counts.into_iter().filter(|(_, checks)| has_failed(checks));
         let narrow = self.open.get("pcie-width").into_iter().flatten();
         let narrow = narrow.filter(|(_, one)| one.cleared_ms.is_none());
         let widths = narrow.map(|(address, _)| format!("{address} link_width"));
-        let owed = owed.map(|(name, _)| name.to_owned()).chain(widths).filter_map(|name| {
-            let count = *self.best.get(&name).max(self.owed.get(&name))?;
-            Some((name, count))
-        });
+        let owed =
+            COUNTS.into_iter().map(|(name, _)| name.to_owned()).chain(widths).filter_map(|name| {
+                let count = *self.best.get(&name).max(self.owed.get(&name))?;
+                Some((name, count))
+            });
         let (owed, Self { turned_off, lent, log_position, settings, .. }) = (owed.collect(), self);
         Self { boot_id, owed, turned_off, lent, log_position, settings, ..Self::default() }
+    }
+
+    /// Notes which card is at a PCI address. A card that has replaced another one starts clean.
+    pub(super) fn identify(&mut self, address: &str, guid: u64) {
+        if self.guids.insert(address.to_owned(), guid).is_some_and(|before| before != guid) {
+            let is_other = |key: &str| key.split(['/', ' ']).next() != Some(address);
+            self.tallies.retain(|key, _| is_other(key));
+            self.episodes.retain(|key, _| is_other(key));
+            self.lasting.values_mut().for_each(|parts| parts.retain(|key, _| is_other(key)));
+        }
+    }
+
+    /// Forgets the increases of all counters, and the holds for their first episodes.
+    pub(super) fn count_anew(&mut self) {
+        self.tallies.values_mut().for_each(Tally::clear);
+        self.episodes.clear();
+        self.best.retain(|name, _| !name.contains(" port-"));
+        for (check, parts) in &mut self.lasting {
+            let is_episode = |one: &Lasting| one.effect == Effect::Hold && one.increase.is_some();
+            for (id, _) in parts.extract_if(.., |_, one| is_episode(one)) {
+                self.open.get_mut(check).and_then(|open| open.remove(&id));
+            }
+        }
+    }
+
+    /// Forgets what a check remembers of the past, because an operator has cleared its fault.
+    pub(super) fn accept(&mut self, check: &str) {
+        let is_own = |name: &String| match COUNTS.iter().find(|(count, _)| count == name) {
+            Some((_, checks)) => checks.contains(&check),
+            None => check == "pcie-width",
+        };
+        let had_count = self.owed.extract_if(.., |name, _| is_own(name)).count() > 0;
+        let had_event = self.lasting.remove(check).is_some_and(|parts| !parts.is_empty());
+        if had_event {
+            self.count_anew();
+        }
+        if had_count || had_event {
+            self.open.remove(check);
+        }
     }
 
     /// Records a value of the measurement `name`, and returns its highest value since boot.

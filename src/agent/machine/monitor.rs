@@ -24,7 +24,13 @@ use super::{
     settled_coverage::SettledCoverage,
     versions::Facts,
 };
-use crate::{AgentConfig, gpu::GpuError, jitter::jittered, shared::Shared, system::uptime};
+use crate::{
+    AgentConfig, closed_driver,
+    gpu::{GpuError, GpuLinks},
+    jitter::jittered,
+    shared::Shared,
+    system::uptime,
+};
 
 const STATE_FILE: &str = "machine.json";
 const CALL_TIMEOUT: Duration = Duration::from_secs(5);
@@ -49,6 +55,8 @@ struct Latest {
     results: Vec<HealthCheckResult>,
     facts: Facts,
     bmc: Readout,
+    /// The last reading of the GPUs, which stands while the driver is closed.
+    links: Option<Vec<GpuLinks>>,
     coverage: Coverage,
     settled: SettledCoverage,
     /// The last result of each custom check, with the sequence number of the repair that preceded
@@ -113,6 +121,11 @@ impl Monitor {
     /// hash has changed.
     pub(crate) fn set_digest(&self, digest: u64) -> bool {
         std::mem::replace(&mut self.latest().digest, digest) != digest
+    }
+
+    /// Makes the next health report wait for a full inspection.
+    pub(crate) fn inspect_again(&self) {
+        self.latest().inspected = None;
     }
 
     /// Adds the check results, the machine facts and the coverage to a health report that follows
@@ -196,7 +209,14 @@ impl Monitor {
             true if shared.is_resetting_gpus() => {
                 Some(Err(GpuError("the GPUs are being reset".to_owned())))
             }
-            true => Some(shared.probe.links().await),
+            true if shared.closed_driver.is_closed() => {
+                let closed = || GpuError(closed_driver::MESSAGE.to_owned());
+                Some(self.latest().links.clone().ok_or_else(closed))
+            }
+            true => {
+                let links = shared.probe.links().await;
+                Some(links.inspect(|links| self.latest().links = Some(links.clone())))
+            }
             false => None,
         };
         let (settings, custom) = {

@@ -93,7 +93,7 @@ fn note_shortfall(scan: &mut Scan<'_>, sys: &Path, count: u32, expected: &Expect
                 "; the missing drives may be passed through to a virtual machine or a user-space \
                  driver",
             ),
-            false => (scan.absent(), ""),
+            false => (expected.shortfall(scan.absent()), ""),
         };
     let message =
         format!("{count} local NVMe drives were found, but {wanted} are expected, {source}{cause}");

@@ -8,7 +8,7 @@ const UP: &str = "0x1003";
 const DISABLED: &str = "0x1002";
 const NET: &str = "sys/class/infiniband/a/device/net";
 const UNKNOWN: &str = "port-down(a/1) unknown";
-const FLAPPING: &str = "port-downed(a/1) warn, port-flaps(a/1) replace";
+const FLAPPING: &str = "port-downed(a/1) warn, port-flaps(a/1) hold";
 
 /// A machine whose port `a/1` uses RoCE, and that is expected to have both of its ports.
 struct Roce {

@@ -292,9 +292,10 @@ fn check_expected(scan: &mut Scan<'_>, sys: &Path, working: &Working) {
         rate = None;
     }
     let active = at_least(0);
-    let (check, missing, message) = match (&ports, &rate) {
+    let (check, expected, missing, message) = match (&ports, &rate) {
         (Some(ports), _) if active + working.others < ports.count => (
             "port-down",
+            ports,
             ports.count - active - working.others,
             format!(
                 "{active} fabric ports are active, but {} are expected, {}",
@@ -310,6 +311,7 @@ fn check_expected(scan: &mut Scan<'_>, sys: &Path, working: &Working) {
             let source = rate.source;
             (
                 "port-rate",
+                ports.as_ref().filter(|one| one.is_of_peers).unwrap_or(rate),
                 wanted - fast - working.others,
                 format!(
                     "{fast} fabric ports run at {gbps} Gbit/s, but {wanted} are expected, {source}"
@@ -319,7 +321,7 @@ fn check_expected(scan: &mut Scan<'_>, sys: &Path, working: &Working) {
         _ => return,
     };
     let (state, cause) = explain_shortfall(scan, sys, missing, working.turned_off);
-    scan.note(check, MACHINE, state, message + cause);
+    scan.note(check, MACHINE, expected.shortfall(state), message + cause);
 }
 
 /// Returns the check state for a machine with `missing` fewer ports than expected, and a message

@@ -4,12 +4,15 @@
 
 use std::collections::BTreeMap;
 
-use navarch_agent_protocol::machine_checks::{Action, RELEASE_AFTER_MS, Rule, problem, result};
+use navarch_agent_protocol::machine_checks::{
+    Action, CARD, RELEASE_AFTER_MS, Rule, problem, result,
+};
 use navarch_proto::api::{GetMachineChecksResponse, HealthCheckResult, HealthStatus};
 
 use super::{
     auxiliary_cards::may_be_standby,
-    memory::{Memory, Open},
+    memory::{Effect, Memory, Open},
+    ports::address_of,
     scan::{Finding, State, rule, span},
 };
 
@@ -43,7 +46,7 @@ pub(super) fn conclude<'a>(
             continue;
         }
         let mut open = before.get_mut(&finding.check).and_then(|parts| parts.remove(&finding.id));
-        results.push(match finding.state {
+        let mut concluded = match finding.state {
             State::Good => cleared(&finding, &mut open, rule, (now_ms, release_ms)),
             State::Unknown => unknown(&finding, open.as_mut())
                 .unwrap_or_else(|| cleared(&finding, &mut open, rule, (now_ms, release_ms))),
@@ -57,7 +60,11 @@ pub(super) fn conclude<'a>(
                 ),
             },
             _ => failed(&finding, open.get_or_insert_default(), rule),
-        });
+        };
+        let card = memory.guids.get_key_value(address_of(&finding.id));
+        let card = card.map(|(address, guid)| (CARD.to_owned(), format!("{address}={guid:016x}")));
+        concluded.details.extend(card);
+        results.push(concluded);
         if let Some(open) = open {
             memory.open.entry(finding.check).or_default().insert(finding.id, open);
         }
@@ -105,7 +112,11 @@ fn lasting(memory: &mut Memory, settings: &GetMachineChecksResponse, now_ms: u64
             check: check.clone(),
             id: id.clone(),
             component: one.component.clone(),
-            state: State::Bad,
+            state: match one.effect {
+                Effect::Warning => State::Warning,
+                Effect::Hold => State::Held,
+                Effect::Action => State::Bad,
+            },
             message: one.message.clone(),
             at_ms: now_ms,
         }));

@@ -2,20 +2,22 @@
 
 use std::{path::Path, time::Duration};
 
-use navarch_agent_protocol::machine_checks::{Action, Rule, WARNING_LASTS_MS};
+use navarch_agent_protocol::machine_checks::{Action, QUIET_MS, Rule, WARNING_LASTS_MS};
 use navarch_proto::api::{GetMachineChecksResponse, MachineChecks, MachineExpectations};
 use navarch_util::counted;
 
 use super::{
     coverage::Coverage,
     files::Files,
-    memory::{Lasting, Memory},
+    memory::{Effect, Lasting, Memory},
 };
 
 /// How long a machine's devices may take to come up after boot. Source: the fabric manager's grace
 /// period in NVIDIA/NVSentinel.
 pub(super) const BOOT_GRACE: Duration = Duration::from_secs(300);
 pub(super) const DAY_MS: u64 = 86_400_000;
+/// The longest that a counter's first episode lasts: the time to plug a cable in. A later one is a fault.
+const EPISODE_MS: u64 = 300_000;
 
 /// The state of one component, as observed by one check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -51,6 +53,16 @@ pub(super) const MACHINE: Part<'static> = ("", "");
 pub(super) struct Expected {
     pub(super) count: u32,
     pub(super) source: &'static str,
+    /// Whether only other nodes suggest the value. The machine may differ on purpose.
+    pub(super) is_of_peers: bool,
+}
+
+impl Expected {
+    /// Returns the state of a machine that falls short of the value, where `state` would be that of a
+    /// certain fault.
+    pub(super) fn shortfall(&self, state: State) -> State {
+        if self.is_of_peers && state == State::Bad { State::Held } else { state }
+    }
 }
 
 pub(super) struct Scan<'a> {
@@ -63,6 +75,10 @@ pub(super) struct Scan<'a> {
     pub(super) coverage: Coverage,
     /// Whether this is a one-time inspection, which cannot leave anything to a later scan.
     pub(super) is_once: bool,
+    /// Whether a boot or maintenance explains an increase of a counter.
+    pub(super) is_excused: bool,
+    /// Whether the lines of the kernel log are from before the agent's first start.
+    pub(super) is_earlier: bool,
 }
 
 pub(super) fn rule(settings: &GetMachineChecksResponse, check: &str) -> Rule {
@@ -129,21 +145,44 @@ impl<'a> Scan<'a> {
     ) -> Option<Expected> {
         self.memory.owed.retain(|owed, count| owed != name || actual < *count);
         let sources = [
-            (self.configured().and_then(field), "as configured"),
-            (self.memory.owed.get(name).copied(), "as before the last reboot"),
-            (self.settings.majority.as_ref().and_then(field), "as on most nodes of the pool"),
+            (self.configured().and_then(field), "as configured", false),
+            (self.memory.owed.get(name).copied(), "as before the last reboot", false),
+            (self.settings.majority.as_ref().and_then(field), "as on most nodes of the pool", true),
         ];
-        sources.into_iter().find_map(|(count, source)| Some(Expected { count: count?, source }))
+        sources.into_iter().find_map(|(count, source, is_of_peers)| {
+            Some(Expected { count: count?, source, is_of_peers })
+        })
     }
 
-    /// Records a problem that stays for `lasts_ms`, or until the next boot.
+    /// Records a problem from the kernel log that stays for `lasts_ms`, or until the next boot. One from
+    /// before the agent's first start may have been dealt with, and only holds the node.
     pub(super) fn keep(&mut self, check: &str, part: Part<'_>, message: String, lasts_ms: u64) {
+        match self.is_earlier {
+            true if lasts_ms < u64::MAX => {}
+            true => {
+                let message = format!("before the agent's first start, {message}");
+                self.store(check, part, message, (Effect::Hold, lasts_ms), None);
+            }
+            false => self.store(check, part, message, (Effect::Action, lasts_ms), None),
+        }
+    }
+
+    /// Stores a lasting problem, unless its part has a worse one.
+    fn store(
+        &mut self,
+        check: &str,
+        part: Part<'_>,
+        message: String,
+        (effect, lasts_ms): (Effect, u64),
+        increase: Option<u64>,
+    ) {
         let (component, until_ms) = (part.1.to_owned(), self.now_ms.saturating_add(lasts_ms));
         let parts = self.memory.lasting.entry(check.to_owned()).or_default();
-        if parts.len() < MAX_LASTING || parts.contains_key(part.0) {
+        let is_milder = |known: &Lasting| (known.effect, known.until_ms) <= (effect, until_ms);
+        if parts.get(part.0).map_or(parts.len() < MAX_LASTING, is_milder) {
             parts.insert(
                 part.0.to_owned(),
-                Lasting { component, message, until_ms, increase: None },
+                Lasting { component, message, until_ms, increase, effect },
             );
         }
     }
@@ -165,20 +204,30 @@ impl<'a> Scan<'a> {
     /// limit. Call this only when the counter has just risen.
     pub(super) fn limit(&mut self, check: &str, part: Part<'_>, increase: u64, what: &str) {
         let Rule { action, limit, window_ms, .. } = self.rule(check);
-        let lasts_ms = match action {
-            Action::Off | Action::Warn => window_ms.max(WARNING_LASTS_MS),
-            Action::Hold => window_ms,
-            // A problem that needs a repair stays active until the next boot.
-            Action::ResetGpu | Action::Reboot | Action::Replace => u64::MAX,
-        };
-        if limit.is_some_and(|limit| increase > limit.into()) {
-            self.keep(check, part, format!("{what} within {}", span(window_ms)), lasts_ms);
-            if let Some(kept) =
-                self.memory.lasting.get_mut(check).and_then(|all| all.get_mut(part.0))
-            {
-                kept.increase = Some(increase);
-            }
+        if limit.is_none_or(|limit| increase <= limit.into()) {
+            return;
         }
+        let (effect, lasts_ms, note) = match action {
+            Action::Off | Action::Warn => (Effect::Action, window_ms.max(WARNING_LASTS_MS), ""),
+            _ if self.is_excused => {
+                (Effect::Warning, WARNING_LASTS_MS, ", during a boot or maintenance")
+            }
+            Action::Hold => (Effect::Action, window_ms, ""),
+            _ if self.is_first_episode(check, part, window_ms.min(EPISODE_MS)) => {
+                (Effect::Hold, window_ms.min(QUIET_MS), "; a repetition within a day is a fault")
+            }
+            Action::ResetGpu | Action::Reboot | Action::Replace => (Effect::Action, u64::MAX, ""),
+        };
+        let message = format!("{what} within {}{note}", span(window_ms));
+        self.store(check, part, message, (effect, lasts_ms), Some(increase));
+    }
+
+    /// Notes that a counter exceeds its limit, and returns whether it first did so within `episode_ms`.
+    fn is_first_episode(&mut self, check: &str, part: Part<'_>, episode_ms: u64) -> bool {
+        let (episodes, now_ms) = (&mut self.memory.episodes, self.now_ms);
+        episodes.retain(|_, began_ms| now_ms.saturating_sub(*began_ms) < DAY_MS);
+        let began_ms = episodes.entry(format!("{} {check}", part.0)).or_insert(now_ms);
+        now_ms.saturating_sub(*began_ms) < episode_ms
     }
 }
 

@@ -30,6 +30,11 @@ impl Tally {
         self.last = None;
     }
 
+    /// Discards the increases so far.
+    pub(super) fn clear(&mut self) {
+        self.increases.clear();
+    }
+
     pub(super) fn add(&mut self, increase: u64, at_ms: u64) {
         self.increases.extend((increase > 0).then_some((at_ms, increase)));
     }

@@ -18,6 +18,9 @@ pub(super) struct Machine {
     seconds: u64,
     gpus: Vec<GpuLinks>,
     pub(super) majority: Option<MachineExpectations>,
+    configured: Option<MachineExpectations>,
+    in_maintenance: bool,
+    cleared: Vec<String>,
 }
 
 impl Machine {
@@ -25,8 +28,16 @@ impl Machine {
     /// inspection.
     pub(super) fn new() -> Self {
         let folder = tempfile::tempdir().unwrap();
-        let mut machine =
-            Self { folder, inspector: None, seconds: 1_000_000, gpus: Vec::new(), majority: None };
+        let mut machine = Self {
+            folder,
+            inspector: None,
+            seconds: 1_000_000,
+            gpus: Vec::new(),
+            majority: None,
+            configured: None,
+            in_maintenance: false,
+            cleared: Vec::new(),
+        };
         for card in ["a", "b"] {
             machine.port(card, "state", "4: ACTIVE");
             machine.port(card, "rate", "400 Gb/sec (4X NDR)");
@@ -70,6 +81,11 @@ impl Machine {
             .inspector
             .get_or_insert_with(|| Inspector::open(paths, SystemSpawner::current(), false));
         inspector.settings.majority.clone_from(&self.majority);
+        if let Some(expect) = self.configured.clone() {
+            inspector.settings.checks.get_or_insert_default().expect = Some(expect);
+        }
+        inspector.settings.in_maintenance = self.in_maintenance;
+        inspector.settings.cleared_checks = std::mem::take(&mut self.cleared);
         let gpus = Some(Ok(self.gpus.clone()));
         let round = Round { now_ms: self.seconds * 1_000, gpus, custom: Vec::new(), waits: true };
         let problems = inspector
@@ -126,7 +142,88 @@ async fn network_port_that_stays_down_after_a_reboot_is_still_reported_as_down()
     assert_eq!(machine.after(10 * MINUTE), "");
     machine.port("a", "state", "1: DOWN");
     machine.boot("third", 400);
-    assert_eq!(machine.after(60), "", "the last boot ended without a problem");
+    assert_eq!(machine.after(60), "port-down() hold", "the last boot had both ports");
+    assert_eq!(machine.after(4 * MINUTE), "port-down() reboot");
+    machine.cleared = vec!["port-down".to_owned()];
+    assert_eq!(machine.after(5), "");
+    machine.boot("fourth", 400);
+    assert_eq!(machine.after(60), "");
+}
+
+#[tokio::test]
+async fn port_that_only_other_nodes_have_only_holds_the_node() {
+    let mut machine = Machine::new();
+    machine.majority = Some(MachineExpectations { ports: Some(3), ..Default::default() });
+    for _ in 0..3 {
+        assert_eq!(machine.after(10 * MINUTE), "port-down() hold");
+    }
+}
+
+impl Machine {
+    /// Takes port `a/1` down twice, and returns what `port-flaps` makes of it.
+    fn flap_twice(&mut self) -> String {
+        let counter = self.path("sys/class/infiniband/a/ports/1/counters/link_downed");
+        let before: u64 = fs::read_to_string(counter).unwrap().parse().unwrap();
+        self.port("a", "counters/link_downed", &(before + 2).to_string());
+        self.flaps_after(30)
+    }
+
+    fn flaps_after(&mut self, seconds: u64) -> String {
+        let problems = self.after(seconds);
+        problems.split(", ").filter_map(|one| one.strip_prefix("port-flaps(a/1) ")).collect()
+    }
+}
+
+#[tokio::test]
+async fn first_episode_of_flaps_holds_the_node_and_a_second_is_a_fault_until_it_is_cleared() {
+    let mut machine = Machine::new();
+    assert_eq!([machine.flap_twice(), machine.flap_twice()], ["hold"; 2]);
+    machine.after(6 * MINUTE);
+    assert_eq!(machine.flaps_after(10 * MINUTE), "");
+    assert_eq!([machine.flap_twice(), machine.flaps_after(600 * MINUTE)], ["replace"; 2]);
+    machine.cleared = vec!["port-flaps".to_owned(), "port-flaps-daily".to_owned()];
+    assert_eq!([machine.flaps_after(5), machine.flap_twice()], ["", "hold"]);
+}
+
+#[tokio::test]
+async fn card_with_another_guid_does_not_inherit_the_flaps_of_its_slot() {
+    let mut machine = Machine::new();
+    machine.write("sys/class/infiniband/a/node_guid", "0c42:a103:0000:0001");
+    machine.flap_twice();
+    machine.after(20 * MINUTE);
+    assert_eq!(machine.flap_twice(), "replace");
+    machine.write("sys/class/infiniband/a/node_guid", "0c42:a103:0000:0002");
+    machine.after(30);
+    assert_eq!(machine.flaps_after(20 * MINUTE), "");
+    assert_eq!(machine.flap_twice(), "hold");
+}
+
+#[tokio::test]
+async fn flaps_during_a_boot_or_maintenance_do_not_count_afterward() {
+    for is_boot in [true, false] {
+        let mut machine = Machine::new();
+        machine.in_maintenance = !is_boot;
+        machine.write("proc/uptime", if is_boot { "60.00" } else { "1000.00" });
+        for _ in 0..3 {
+            assert_eq!(machine.flap_twice(), "warn");
+        }
+        machine.in_maintenance = false;
+        machine.write("proc/uptime", "1000.00");
+        assert!(!machine.after(30).contains("hold"));
+        assert_eq!(machine.flap_twice(), "hold");
+    }
+}
+
+#[tokio::test]
+async fn fatal_line_from_before_the_first_start_only_holds_and_so_do_repeated_lockups() {
+    let mut machine = Machine::new();
+    let lockup = "watchdog: BUG: soft lockup - CPU#3 stuck for 22s!\n".repeat(6);
+    machine.write("kmsg", &format!("EDAC MC0: 1 UE memory read error\n{lockup}"));
+    machine.inspector = None;
+    assert_eq!(machine.after(5), "memory-uncorrectable(mc0) hold");
+    let log = fs::read_to_string(machine.path("kmsg")).unwrap();
+    machine.write("kmsg", &(log + &lockup));
+    assert!(machine.after(5).contains("kernel-log-error(cpu) hold"));
 }
 
 #[tokio::test]
@@ -152,6 +249,9 @@ async fn hourly_link_flaps_fail_the_daily_flap_check_but_not_the_short_term_flap
     }
     machine.after(60 * MINUTE);
     machine.port("a", "counters/link_downed", "8");
+    assert_eq!(machine.after(30), "port-downed(a/1) warn, port-flaps-daily(a/1) hold");
+    machine.after(60 * MINUTE);
+    machine.port("a", "counters/link_downed", "9");
     assert_eq!(machine.after(30), "port-downed(a/1) warn, port-flaps-daily(a/1) replace");
 }
 
@@ -301,13 +401,16 @@ async fn missing_sysfs_is_reported_as_unknown_instead_of_as_missing_ports() {
 async fn link_flap_fault_clears_when_the_configured_limit_is_raised_to_the_observed_flap_count() {
     let mut machine = Machine::new();
     machine.port("a", "counters/link_downed", "6");
-    assert!(machine.after(30).contains("replace"));
+    assert!(machine.after(30).contains("port-flaps(a/1) hold"));
+    machine.after(6 * MINUTE);
+    machine.port("a", "counters/link_downed", "8");
+    assert!(machine.after(30).contains("port-flaps(a/1) replace"));
     let raised = MachineCheckSettings { limit: Some(3), ..Default::default() };
     let checks =
         MachineChecks { checks: [("port-flaps".to_owned(), raised)].into(), ..Default::default() };
     machine.inspector.as_mut().unwrap().settings.checks = Some(checks);
     assert!(!machine.after(30).contains("replace"));
-    assert!(!machine.after(11 * MINUTE).contains("port-flaps"));
+    assert!(!machine.after(11 * MINUTE).contains("port-flaps("));
 }
 
 #[tokio::test]
@@ -324,7 +427,7 @@ async fn link_restart_for_an_mtu_or_queue_change_does_not_count_as_a_flap() {
     assert_eq!(restart_link("1", "mtu", "1500"), "");
     assert_eq!(restart_link("3", "mtu", "9000"), "");
     assert_eq!(restart_link("5", "queues/rx-1", ""), "");
-    assert_eq!(restart_link("7", "mtu", "9000"), "port-downed(a/1) warn, port-flaps(a/1) replace");
+    assert_eq!(restart_link("7", "mtu", "9000"), "port-downed(a/1) warn, port-flaps(a/1) hold");
 }
 
 #[tokio::test]
@@ -372,7 +475,7 @@ async fn devices_assigned_to_a_virtual_machine_before_the_first_scan_trigger_no_
             machine.write(&format!("{device}/{extra_file}"), "");
             std::os::unix::fs::symlink(driver, machine.path(&format!("{device}/driver"))).unwrap();
         }
-        machine.majority =
+        machine.configured =
             Some(MachineExpectations { ports: Some(3), nvme: Some(1), ..Default::default() });
         machine.port("a", "state", "2: INIT");
         machine.boot("second", 60);

@@ -29,6 +29,7 @@ use std::{
     time::Duration,
 };
 
+use navarch_agent_protocol::EARLIER_BOOT;
 use navarch_host::{Clock, Mutex, Spawner};
 use navarch_proto::api::HealthEvent;
 
@@ -53,6 +54,8 @@ pub(super) struct Outbox {
     backend: OutboxBackend,
     /// The number of batches that were sent to the writer thread.
     sent: AtomicU64,
+    /// The ID of the present boot, if it is known.
+    boot: Option<String>,
 }
 
 enum OutboxBackend {
@@ -80,7 +83,7 @@ impl Outbox {
                  directory to keep them across restarts"
             );
             let backend = OutboxBackend::Memory(Mutex::new(writer));
-            return Ok(Self { waiting, backend, sent: AtomicU64::new(0) });
+            return Ok(Self { waiting, backend, sent: AtomicU64::new(0), boot: None });
         }
         let (sender, batches) = sync_channel(MAX_PENDING_BATCHES);
         // Record that the writer thread has exited, even by panic.
@@ -90,14 +93,31 @@ impl Outbox {
             drop(ending);
         };
         spawner.thread("health events", Box::new(body)).map_err(AgentError::Thread)?;
-        Ok(Self { waiting, backend: OutboxBackend::Disk(sender), sent: AtomicU64::new(0) })
+        Ok(Self {
+            waiting,
+            backend: OutboxBackend::Disk(sender),
+            sent: AtomicU64::new(0),
+            boot: None,
+        })
+    }
+
+    /// Stores new events with their boot, so that a later boot can be recognized as their repair.
+    pub(super) fn in_boot(self, boot: Option<String>) -> Self {
+        Self { boot, ..self }
+    }
+
+    fn note_boot(&self, events: &mut [HealthEvent]) {
+        for event in events {
+            event.metrics.extend(self.boot.clone().map(|boot| (EARLIER_BOOT.to_owned(), boot)));
+        }
     }
 
     /// Adds a batch of events without blocking.
-    pub(super) fn try_add(&self, collected: EventBatch) -> Result<(), NotAdded> {
+    pub(super) fn try_add(&self, mut collected: EventBatch) -> Result<(), NotAdded> {
         if collected.is_empty() {
             return Ok(());
         }
+        self.note_boot(&mut collected.events);
         match &self.backend {
             OutboxBackend::Memory(writer) => ingest(writer, collected),
             OutboxBackend::Disk(sender) => {
@@ -115,9 +135,10 @@ impl Outbox {
     /// queue is full.
     pub(super) fn add_from_log(
         &self,
-        events: Vec<HealthEvent>,
+        mut events: Vec<HealthEvent>,
         position: Position,
     ) -> Result<(), NotAdded> {
+        self.note_boot(&mut events);
         let position = Some(position);
         let collected = EventBatch { events, position, ..EventBatch::by(EventSource::KernelLog) };
         match &self.backend {
@@ -151,7 +172,13 @@ impl Outbox {
     /// Returns up to `limit` of the oldest events. The same batch is returned until it is
     /// acknowledged.
     pub(super) fn batch(&self, limit: usize) -> Option<Batch> {
-        self.waiting.lock().batch(limit)
+        let mut batch = self.waiting.lock().batch(limit)?;
+        for event in &mut batch.events {
+            if self.boot.is_none() || event.metrics.get(EARLIER_BOOT) == self.boot.as_ref() {
+                event.metrics.remove(EARLIER_BOOT);
+            }
+        }
+        Some(batch)
     }
 
     /// Removes the events of a batch that the control plane has acknowledged.

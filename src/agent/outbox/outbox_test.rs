@@ -283,3 +283,17 @@ async fn outbox_returns_different_errors_for_full_queue_and_stopped_writer() {
     assert!(matches!(outbox.add_from_log(Vec::new(), position(1)), Err(NotAdded::Ended)));
     assert!(outbox.has_ended());
 }
+
+#[tokio::test]
+async fn only_events_of_an_earlier_boot_name_their_boot() {
+    let (clock, spawner) = (Clock::system(), SystemSpawner::current());
+    let mut outbox = Outbox::open(None, OutboxBounds::default(), &clock, &*spawner).unwrap();
+    for boot in ["1", "2"] {
+        outbox = outbox.in_boot(Some(boot.to_owned()));
+        let event = HealthEvent { event_id: boot.to_owned(), ..HealthEvent::default() };
+        outbox.add_from_log(vec![event], Position::default()).unwrap();
+    }
+    let events = outbox.batch(10).unwrap().events;
+    let boots: Vec<_> = events.iter().map(|one| one.metrics.get("earlier_boot").cloned()).collect();
+    assert_eq!(boots, [Some("1".to_owned()), None]);
+}

@@ -38,7 +38,7 @@ pub(super) struct Sealed {
 /// A read position in the kernel log.
 #[derive(Clone, PartialEq, Eq, prost::Message)]
 pub(crate) struct Position {
-    /// Identifies the log: the boot ID for `/dev/kmsg`, or the device and inode for a file.
+    /// Identifies the log: the boot ID for `/dev/kmsg`, or a file's inode and its first line's checksum.
     #[prost(string, tag = "1")]
     pub(crate) log: String,
     /// Sequence number or byte offset of the first unread record.

@@ -63,7 +63,7 @@ fn counted_by_reason(
 /// Returns whether a fault of the node is a reason for the operation to end its jobs.
 fn is_ended_by_fault(fleet: &FleetState, node: &Node, operation: &Operation, now: LogTime) -> bool {
     match operation.cause {
-        Cause::Fault => node.faults().next().is_some(),
+        Cause::Fault => node.faults().any(|fault| !fault.is_earlier()),
         Cause::Unreachable | Cause::Operator => fleet.has_confirmed_fault(node, now),
         Cause::ScaleDown => {
             fleet.has_confirmed_fault(node, now) && fleet.offers(node, Step::Terminate)

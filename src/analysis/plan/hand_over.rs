@@ -36,9 +36,17 @@ pub(super) fn progress_with_owner(
         && node.unusable().is_none();
     let message = match node.has_booted_since_hand_over() {
         _ if method.always_removes() || node.is_lost() => return None,
+        true if keeps_fault(fleet, node) => return None,
         true => "the machine has booted again",
         false if has_recovered && !is_pending => "the node has recovered",
         false => return None,
     };
     Some(Transition::Conclude(StepResult::Succeeded, message.to_owned()))
+}
+
+/// Returns whether the machine has booted with a part whose fault no boot ends.
+fn keeps_fault(fleet: &FleetState, node: &Node) -> bool {
+    let booted_at = node.lifecycle().rebooted_at;
+    fleet.tracks_parts()
+        && node.faults().any(|one| one.outlasts_boots() && Some(one.first_seen) < booted_at)
 }

@@ -2,8 +2,8 @@
 //! an operation is created, finishes a step, changes its plan or ends.
 
 use navarch_fleet::{
-    Cause, Condition, FleetState, HoldOwner, LogTime, Mode, Need, Node, Operation, OperationState,
-    RepairScope, Step, StepResult, Transition, limits::MAX_REASON_BYTES,
+    Cause, Condition, DAY_MS, FleetState, HoldOwner, LogTime, Mode, Need, Node, Operation,
+    OperationState, RepairScope, Step, StepResult, Transition, limits::MAX_REASON_BYTES,
 };
 use navarch_util::truncated;
 
@@ -215,6 +215,9 @@ fn outlasts_fault(fleet: &FleetState, node: &Node, operation: &Operation) -> boo
     if operation.command.is_some() {
         return node.reports_gpu_processes() || !awaits_idle_gpus(fleet, node, operation);
     }
+    if operation.goal.replaces() && !is_flapping(fleet, node, operation) {
+        return false;
+    }
     if operation.has_done(Step::Drain) {
         let is_free = node.scheduling_state.unfinished_drain().is_none() && operation.attempts == 0;
         // The agent discards its results when it attempts a repair, even one that cannot run.
@@ -225,6 +228,18 @@ fn outlasts_fault(fleet: &FleetState, node: &Node, operation: &Operation) -> boo
     let old = fleet.instance_of(node).filter(|one| one.is_being_replaced());
     let new = old.and_then(|old| fleet.instance(old.replaced_by.as_ref()?.as_str()));
     new.is_some_and(|new| new.created_at >= operation.created_at)
+}
+
+/// Returns whether the node's fault has come and gone before, within a day and in this boot. Such a
+/// machine is not sound, and would have a replacement launched for it over and over.
+fn is_flapping(fleet: &FleetState, node: &Node, operation: &Operation) -> bool {
+    let since = node.lifecycle().rebooted_at.max(Some(operation.created_at.minus_ms(DAY_MS)));
+    let mut recent = fleet.finished_operations().rev();
+    recent.any(|one| {
+        (&one.node_id, one.cause, one.state) == (&node.id, Cause::Fault, OperationState::Canceled)
+            && one.goal.replaces()
+            && Some(one.created_at) > since
+    })
 }
 
 /// Returns whether a reboot is pending on a node that has no workload system to confirm its

@@ -66,6 +66,8 @@ named_enum! {
         NodeLost = "node-lost",
         /// A node sends no heartbeats, and is not declared lost.
         NodeSilent = "node-silent",
+        /// A node's agent keeps restarting, so that its checks and repairs may never finish.
+        AgentRestarting = "agent-restarting",
         /// A node has a problem that Navarch does not repair, such as a full disk.
         NodeHeld = "node-held",
         /// A node's scheduler cannot use it.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use navarch_fleet::{
     Cause, Condition, ConditionSource, FleetState, Gate, GateRule, HoldOwner, Liveness, LogTime,
-    Mode, Node, NodeState, Operation, OperationState, Step,
+    Mode, Node, NodeState, Operation, OperationState, Step, shell_command,
 };
 use navarch_proto::fleet::MachineActivity;
 
@@ -16,6 +16,7 @@ use crate::{
         need::{is_reset_refused, need},
     },
     view::membership::dispute,
+    view::operation::owner_wait,
 };
 
 /// The delay of an alert for a problem that often passes, or that an operator has caused.
@@ -46,7 +47,9 @@ pub(super) fn problems(fleet: &FleetState, now: LogTime) -> Vec<Problem> {
         let problem =
             problem.or_else(|| retrying(fleet, node, operation, now).filter(|_| !waits_for_work));
         all.extend(problem.filter(|_| !is_left_to_operator(fleet, node, operation, now)));
-        all.extend(operation.hand_over.as_ref().and_then(|_| with_owner(node, operation, now)));
+        all.extend(
+            operation.hand_over.as_ref().and_then(|_| with_owner(fleet, node, operation, now)),
+        );
     }
     all.extend(fleet.tracked_nodes().filter_map(|node| overdue_maintenance(fleet, node, now)));
     for node in fleet.inactive_or_withheld_nodes() {
@@ -111,16 +114,28 @@ fn retrying(
 }
 
 /// Reports a machine whose owner is a person, is slow, or has returned it with its fault.
-fn with_owner(node: &Node, operation: &Operation, now: LogTime) -> Option<Problem> {
+fn with_owner(
+    fleet: &FleetState,
+    node: &Node,
+    operation: &Operation,
+    now: LogTime,
+) -> Option<Problem> {
     let (method, since) = (operation.replace_method()?, step_since(operation));
     let waits =
         operation.step() == Some(Step::AwaitOwner) && operation.state != OperationState::Blocked;
     let is_due = !operation.is_bound_to_owner() || since.plus_ms(OWNER_MS) <= now;
-    let wait = match operation.has_done(Step::AwaitOwner) {
-        true => "the machine has booted again, but still does not work",
-        false => method.wait(),
+    let mut wait = match operation.has_done(Step::AwaitOwner) {
+        true => "the machine has booted again, but still does not work".to_owned(),
+        false => owner_wait(fleet, node, method).to_owned(),
     };
-    (waits && is_due && !is_in_maintenance(node)).then(|| needs_replacement(node, operation, wait))
+    if node.faults().any(Condition::outlasts_boots) && fleet.tracks_parts() {
+        wait += &format!(
+            "; a boot does not end this fault, so run `{} --clear-faults` after any repair but the \
+             exchange of a faulty GPU",
+            shell_command("uncordon", node.id.as_str())
+        );
+    }
+    (waits && is_due && !is_in_maintenance(node)).then(|| needs_replacement(node, operation, &wait))
 }
 
 fn needs_replacement(node: &Node, operation: &Operation, wait: &str) -> Problem {
@@ -318,7 +333,10 @@ fn held(fleet: &FleetState, node: &Node) -> Option<Problem> {
     let (reason, note) = (node.health.reason.trim_end_matches('.'), observe_note(fleet, node));
     // The stored text of this hold advises an uncordon, and cannot name the flag.
     let is_manual = node.conditions().iter().any(Condition::is_wrong_values);
-    let flag = if is_manual { "; the uncordon needs --clear-faults" } else { "" };
+    let flag = match is_manual {
+        true => "; the uncordon needs --clear-faults",
+        false => "; if that is intended, uncordon it with --clear-faults",
+    };
     let text = format!("node {} is unhealthy until this is fixed: {reason}{flag}{note}", node.id);
     let problem = is_held.then(|| Problem::of_node(ProblemKind::NodeHeld, node, text))?;
     Some(problem.since(node.health.latched_at).alert_after(LONG))

@@ -63,6 +63,7 @@ impl ProblemKind {
             Self::AgentLost => (Warning, "Lost node may still run jobs"),
             Self::NodeLost => (Warning, "Node is lost"),
             Self::NodeSilent => (Warning, "Node sends no heartbeats"),
+            Self::AgentRestarting => (Warning, "Agent keeps restarting"),
             Self::NodeHeld => (Warning, "Failing check holds a node"),
             Self::NodeNotReady => (Warning, "Node is not ready for jobs"),
             Self::Waiting => (Warning, "Wait has no end in sight"),

@@ -2,7 +2,7 @@
 
 use navarch_fleet::{RepairOutcome, describe_outcome, some_of};
 use navarch_proto::{
-    api::{Incident, IncidentFault, IncidentRepair, ReliabilityRow},
+    api::{GetReliabilityResponse, Incident, IncidentFault, IncidentRepair, ReliabilityRow},
     timestamp::to_unix_ms,
 };
 use navarch_util::counted;
@@ -25,6 +25,18 @@ fn whole(value: f64) -> String {
         digits.insert(at, ',');
     }
     digits
+}
+
+/// Says what failures have cost the jobs that ran again, if any did.
+pub fn job_losses(report: &GetReliabilityResponse) -> Option<String> {
+    (report.restarted_jobs > 0).then(|| {
+        format!(
+            "Jobs ran again after a failure {}, and lost {} GPU-hours until then, on all nodes. The work \
+             since the last checkpoint is not included.",
+            counted(report.restarted_jobs as usize, "time"),
+            amount(report.job_lost_gpu_hours)
+        )
+    })
 }
 
 /// Says how much of a row's time was not observed, and what that leaves of its availability.

@@ -8,7 +8,7 @@ use navarch_fleet::{
 };
 use navarch_proto::{
     api::{
-        ClassTotal, GetReliabilityRequest, GetReliabilityResponse, ReliabilityInterval,
+        ClassTotal, GetReliabilityRequest, GetReliabilityResponse, JobOutcome, ReliabilityInterval,
         ReliabilityRow, RepairTotal,
     },
     timestamp::{from_unix_ms, to_unix_ms},
@@ -215,7 +215,17 @@ pub fn reliability(
         records: table.all().filter(|one| is_selected(&one.account)).collect(),
         period,
     };
+    let restarted = fleet.job_records().filter(|job| {
+        job.outcome() == JobOutcome::RanAgain
+            && (request.pool.is_empty() || job.pool == request.pool)
+            && job
+                .at
+                .is_some_and(|at| (period.since_ms..period.until_ms).contains(&to_unix_ms(&at)))
+    });
+    let lost: Vec<_> = restarted.map(|job| job.lost_gpu_seconds as f64 / 3_600.0).collect();
     Ok(GetReliabilityResponse {
+        restarted_jobs: u32::try_from(lost.len()).unwrap_or(u32::MAX),
+        job_lost_gpu_hours: lost.iter().fold(0.0, |sum, hours| sum + hours),
         since: Some(from_unix_ms(period.since_ms)),
         until: Some(from_unix_ms(period.until_ms)),
         by: by.to_string(),

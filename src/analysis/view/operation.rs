@@ -2,7 +2,8 @@
 
 use navarch_fleet::{
     Cause, Condition, FleetState, Gate, GateRule, Liveness, LogTime, Mode, Node, Operation,
-    OperationState, RepairAction, Restriction, RolloutState, SCHEDULER_RULE, SchedulingState, Step,
+    OperationState, RepairAction, ReplaceMethod, Restriction, RolloutState, SCHEDULER_RULE,
+    SchedulingState, Step,
 };
 use navarch_proto::{
     api::{NodeCondition, NodeHold, OperationInfo, OperationStep},
@@ -312,7 +313,9 @@ fn activity(
         }
         (Step::Verify, _) => "waiting for a health report",
         (Step::HandOver, _) => "asking the machine's owner to replace it",
-        (Step::AwaitOwner, _) => operation.replace_method().map_or("", |one| one.wait()),
+        (Step::AwaitOwner, _) => {
+            operation.replace_method().map_or("", |one| owner_wait(fleet, node, one))
+        }
         (Step::Terminate, _) => {
             let text = fleet.instance_of(node).map_or_default(|one| termination_wait(fleet, one));
             let deadline = fleet.operation_deadline(node, operation, fleet.log_time());
@@ -351,5 +354,17 @@ fn record_info(operation: &Operation) -> OperationInfo {
         created_at: Some(operation.created_at.to_timestamp()),
         finished_at: operation.finished_at.map(LogTime::to_timestamp),
         ..OperationInfo::default()
+    }
+}
+
+/// Describes the wait for a machine's owner. It advises no reboot that would leave the fault.
+pub(crate) fn owner_wait(fleet: &FleetState, node: &Node, method: ReplaceMethod) -> &'static str {
+    match method {
+        ReplaceMethod::Manual
+            if fleet.tracks_parts() && node.faults().any(Condition::outlasts_boots) =>
+        {
+            "waiting for an operator to replace or repair the machine"
+        }
+        _ => method.wait(),
     }
 }

@@ -61,11 +61,17 @@ pub(crate) async fn heartbeat(
     registration?;
     let index = record_return(&call, &view.fleet, node, now_ms).await?.unwrap_or(view.index);
     let is_balanced = call.context.address_count == 1 && !knows_one;
+    let closes_driver = view.fleet.closes_driver(node);
     let message = HeartbeatResponse {
+        closes_driver,
         acknowledged: true,
         wants_report: node.is_unconfirmed(),
         next_interval_ms: hint_ms,
-        report_interval_ms: if is_asked { report_interval_ms(&view.fleet) } else { 0 },
+        // An agent that has closed the driver has to learn soon that the drain is over.
+        report_interval_ms: match is_asked || (closes_driver && node.reports_gpu_processes()) {
+            true => report_interval_ms(&view.fleet),
+            false => 0,
+        },
         health_version: match call.context.address_count {
             0 => 0,
             1.. => health_version(&call.api, &view.fleet, node),

@@ -2,7 +2,7 @@
 //! pool's configuration, and from the hardware that the majority of similar nodes in the pool have.
 
 use navarch_agent_protocol::machine_checks::{Action, COMPONENT, HOLD, REPAIR, Rule, problem};
-use navarch_fleet::{FleetState, Node};
+use navarch_fleet::{FleetState, Node, Operation, ms_or_zero};
 use navarch_proto::api::{
     GetMachineChecksRequest, GetMachineChecksResponse, HealthCheckResult, HealthStatus,
     MachineChecks, ReportHealthRequest,
@@ -70,9 +70,20 @@ fn of_pool<'a>(fleet: &'a FleetState, node: &Node) -> Option<&'a MachineChecks> 
 }
 
 pub(super) fn settings(api: &Api, fleet: &FleetState, node: &Node) -> GetMachineChecksResponse {
-    let majority = api.majorities.of(fleet, node, api.store.log_time_ms());
-    let mut settings =
-        GetMachineChecksResponse { checks: of_pool(fleet, node).cloned(), majority, digest: 0 };
+    let (majority, gpus) = api.majorities.of(fleet, node, api.store.log_time_ms());
+    let cleared = node.conditions().iter().filter(|one| one.overridden_at.is_some());
+    let mut settings = GetMachineChecksResponse {
+        checks: of_pool(fleet, node).cloned(),
+        majority,
+        digest: 0,
+        majority_gpus: gpus
+            .filter(|gpus| node.gpu_count < *gpus && node.installed_gpus() < *gpus)
+            .unwrap_or(0),
+        in_maintenance: node.maintenance_since().is_some()
+            || node.operation().is_some_and(Operation::has_acted),
+        released_ms: ms_or_zero(node.lifecycle().released_at),
+        cleared_checks: cleared.map(|one| one.rule.to_string()).collect(),
+    };
     let hash = blake3::hash(&settings.encode_to_vec());
     settings.digest = hash.as_bytes().first_chunk().map_or(0, |head| u64::from_le_bytes(*head)) | 1;
     settings

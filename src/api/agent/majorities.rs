@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use navarch_fleet::{FleetState, Node};
+use navarch_fleet::{FleetState, Node, PoolName};
 use navarch_host::Mutex;
 use navarch_proto::api::MachineExpectations;
 
@@ -15,42 +15,47 @@ const CACHE_TTL_MS: u64 = 10_000;
 const MAJORITY_PERCENT: usize = 80;
 const MIN_PEERS: usize = 5;
 
-/// The hardware counts that most nodes have, by pool and [`kind`] of machine, with the time at
-/// which they were computed.
+/// The hardware that most nodes have, by pool and [`kind`] of machine, with the time at which it was
+/// counted.
 #[derive(Default)]
 pub(crate) struct Majorities(Mutex<BTreeMap<String, (u64, ByKind)>>);
 
-type ByKind = BTreeMap<String, MachineExpectations>;
+/// The parts that most nodes of a kind have, and their number of GPUs.
+type Majority = (Option<MachineExpectations>, Option<u32>);
+type ByKind = BTreeMap<String, Majority>;
 
 impl Majorities {
-    pub(super) fn of(
-        &self,
-        fleet: &FleetState,
-        node: &Node,
-        now_ms: u64,
-    ) -> Option<MachineExpectations> {
-        let pool = node.pool.as_ref().filter(|_| node.machine_facts().next().is_some())?.as_str();
+    pub(super) fn of(&self, fleet: &FleetState, node: &Node, now_ms: u64) -> Majority {
+        let pool = node.pool.as_ref().filter(|_| node.machine_facts().next().is_some());
+        let Some((pool, kind)) = pool.map(PoolName::as_str).zip(kind(fleet, node)) else {
+            return (None, None);
+        };
         let mut pools = self.0.lock();
         if pools.get(pool).is_none_or(|(at_ms, _)| now_ms.abs_diff(*at_ms) >= CACHE_TTL_MS) {
             pools.retain(|_, (at_ms, _)| now_ms.abs_diff(*at_ms) < CACHE_TTL_MS);
             pools.insert(pool.to_owned(), (now_ms, count(fleet, pool)));
         }
-        pools.get(pool)?.1.get(&kind(fleet, node)).cloned()
+        pools.get(pool).and_then(|(_, kinds)| kinds.get(&kind)).cloned().unwrap_or_default()
     }
 }
 
-/// Returns a key that is equal for the nodes of a pool that should have the same hardware. Machines
-/// launched with different settings, such as with and without EFA, get different keys. This runs on
-/// every heartbeat, so it avoids `FleetState::settings_of`, which hashes the pool's user data.
-fn kind(fleet: &FleetState, node: &Node) -> String {
-    let settings = fleet.instance_of(node).and_then(|one| one.launched_with.as_deref());
-    format!("{:?}", (&node.provider, &node.instance_type, node.gpu_count, settings))
+/// Returns a key that is equal for the nodes of a pool that should have the same hardware, or `None` if
+/// the node's type is unknown. Machines launched with different settings, such as with and without EFA,
+/// get different keys. This runs on every heartbeat, so it avoids `FleetState::settings_of`, which
+/// hashes the pool's user data.
+fn kind(fleet: &FleetState, node: &Node) -> Option<String> {
+    let instance = fleet.instance_of(node);
+    let name = instance.map_or(&node.instance_type, |one| &one.instance_type);
+    let settings = instance.and_then(|one| one.launched_with.as_deref());
+    (!name.is_empty()).then(|| format!("{:?}", (&node.provider, name, settings)))
 }
 
 fn count(fleet: &FleetState, pool: &str) -> ByKind {
     let mut kinds: BTreeMap<String, Vec<&Node>> = BTreeMap::new();
     for node in fleet.nodes_in_pool(pool).filter(|node| !node.is_gone()) {
-        kinds.entry(kind(fleet, node)).or_default().push(node);
+        if let Some(kind) = kind(fleet, node) {
+            kinds.entry(kind).or_default().push(node);
+        }
     }
     let of_kind = |(kind, nodes): (String, Vec<&Node>)| {
         let values = |name: &str| -> Vec<u32> {
@@ -60,13 +65,11 @@ fn count(fleet: &FleetState, pool: &str) -> ByKind {
         };
         let [ports, gbps, nvme, nvlinks] =
             ["ports", "gbps", "nvme", "nvlinks"].map(|name| majority(values(name)));
-        (kind, MachineExpectations { ports, gbps, nvme, nvlinks, ..Default::default() })
+        let parts = MachineExpectations { ports, gbps, nvme, nvlinks, ..Default::default() };
+        let gpus = majority(nodes.iter().map(|node| node.gpu_count).collect());
+        (kind, (Some(parts).filter(|one| *one != MachineExpectations::default()), gpus))
     };
-    kinds
-        .into_iter()
-        .map(of_kind)
-        .filter(|(_, one)| *one != MachineExpectations::default())
-        .collect()
+    kinds.into_iter().map(of_kind).collect()
 }
 
 /// Returns the highest nonzero value that a majority of `values` meets or exceeds.

@@ -1,4 +1,4 @@
-//! Hands a node's memo to its agent, and confirms a restored node with the memo that comes back.
+//! Hands a node's memo to its agent, and brings back what it has after a restore or `node forget`.
 
 use navarch_fleet::{FleetState, Node};
 use navarch_proto::{
@@ -20,16 +20,18 @@ pub(super) fn for_agent(fleet: &FleetState, node: &Node) -> Option<Vec<u8>> {
 
 /// Returns the confirmation that follows a report.
 pub(super) fn after_report(fleet: &FleetState, request: &ReportHealthRequest) -> Option<Kind> {
-    let node = fleet
-        .node(&request.node_id)
-        .filter(|_| fleet.records_machines() && fleet.restored_ms() > 0)?;
+    let node = fleet.node(&request.node_id).filter(|_| fleet.records_machines())?;
     let bytes = Some(&*request.memo).filter(|bytes| bytes.len() <= MAX_BYTES);
     let memo =
         bytes.and_then(|bytes| NodeMemo::decode(bytes).ok()).filter(|one| one.version.is_some());
     let is_due = match (&memo, node.is_unconfirmed()) {
         (Some(_), true) => !request.results.is_empty() || has_no_checks(fleet),
         (None, true) => fleet.adoption().is_none(),
-        (Some(memo), false) => memo.version?.restored_ms < fleet.restored_ms(),
+        (Some(memo), false) => {
+            let is_of_forgotten_node = memo.version?.number != node.number.0;
+            memo.version?.restored_ms < fleet.restored_ms()
+                || (is_of_forgotten_node && !memo.conditions.is_empty())
+        }
         (None, false) => false,
     };
     is_due.then(|| Kind::ConfirmNode(ConfirmNode { node_id: request.node_id.clone(), memo }))

@@ -5,6 +5,7 @@ pub(super) mod clock_skew;
 pub(super) mod command_parameters;
 mod drain_outcome;
 mod duplicate_node;
+mod events;
 mod get_instance;
 mod get_node;
 mod get_node_commands;

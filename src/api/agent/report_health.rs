@@ -7,7 +7,7 @@ use navarch_store::{Committed, ProposeError};
 use tonic::Status;
 
 use super::{
-    gpu_driver, machine_checks, memos,
+    events, gpu_driver, machine_checks, memos,
     register_node::seconds,
     unchanged_reports::{health_version, unchanged_view},
 };
@@ -27,7 +27,7 @@ pub(crate) async fn report_health(
     mut request: ReportHealthRequest,
 ) -> Result<Answer<ReportHealthResponse>, Status> {
     require_node_id(&request.node_id)?;
-    evaluate_driver(&call, &mut request);
+    prepare(&call, &mut request);
     machine_checks::complete(&call.api, &mut request);
     let mut last = None;
     for _ in 0..MAX_EVALUATIONS {
@@ -86,10 +86,11 @@ fn response(call: &Call, node_id: &str, committed: &Committed) -> ReportHealthRe
     }
 }
 
-fn evaluate_driver(call: &Call, request: &mut ReportHealthRequest) {
+fn prepare(call: &Call, request: &mut ReportHealthRequest) {
     let fleet = call.api.store.view().fleet;
     if let Some(node) = fleet.node(&request.node_id) {
         gpu_driver::evaluate(&fleet, node, &mut request.results);
+        events::prepare(&fleet, node, &mut request.events);
     }
 }
 

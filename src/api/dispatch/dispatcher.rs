@@ -184,7 +184,9 @@ impl Inner {
         let soon = self.api.clock().now() + LEADER_IF_ANY_TIMEOUT;
         forwarded.context.deadline = call.context.deadline.min(soon);
         match forward_to_leader(self, forwarded).await {
-            Err(status) if status.code() != Code::ResourceExhausted => self.handle(call).await,
+            Err(status) if !matches!(status.code(), Code::ResourceExhausted | Code::NotFound) => {
+                self.handle(call).await
+            }
             answered => answered,
         }
     }

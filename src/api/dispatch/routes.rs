@@ -246,7 +246,7 @@ fn operator_route(method: &str) -> Option<Route> {
         "PauseFleet" => at(Leader, unary!(operator::pause_fleet)),
         "ResolveNodes" => at(Here, unary!(operator::resolve_nodes)).scanning().for_viewers(),
         "RetryPool" => at(Leader, unary!(operator::retry_pool)).for_pools::<RetryPoolRequest>(),
-        "Explain" => at(Here, unary!(operator::explain)).scanning().for_viewers(),
+        "Explain" => at(LeaderIfAny, unary!(operator::explain)).scanning().for_viewers(),
         "ScalePool" => at(Leader, unary!(operator::scale_pool)).for_pools::<ScalePoolRequest>(),
         "TerminateInstance" => {
             at(Leader, unary!(operator::terminate_instance)).for_pools::<TerminateInstanceRequest>()

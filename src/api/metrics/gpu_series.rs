@@ -69,7 +69,7 @@ pub(super) fn pool_label<'a>(fleet: &FleetState, node: &'a Node) -> &'a str {
 fn class(state: NodeState) -> Option<&'static str> {
     Some(match state {
         NodeState::Active | NodeState::Degraded => "schedulable",
-        NodeState::Spare => "spare",
+        NodeState::Spare | NodeState::Kept => "spare",
         NodeState::Cordoned | NodeState::NotReady => "cordoned",
         NodeState::Draining | NodeState::Drained => "draining",
         NodeState::Unhealthy | NodeState::Lost => "unhealthy",

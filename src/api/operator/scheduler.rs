@@ -8,6 +8,8 @@ use crate::call::{Answer, Call};
 
 /// The maximum number of nodes in one request.
 const MAX_NODES: usize = 10_000;
+/// The maximum number of jobs that are listed for one node.
+const MAX_JOBS: usize = 64;
 
 /// Returns whether nodes have work, as the leader last observed it.
 pub(crate) async fn get_occupancy(
@@ -27,6 +29,10 @@ pub(crate) async fn get_occupancy(
             node_id: node.id.to_string(),
             state: seen.occupancy.name().to_owned(),
             overdue: node.is_overdue(&seen, now),
+            jobs: match &seen.occupancy {
+                Occupancy::Busy(jobs) => jobs.iter().take(MAX_JOBS).cloned().collect(),
+                _ => Vec::new(),
+            },
             message: match seen.occupancy {
                 Occupancy::Unknown(why) => why,
                 known => known.work(),

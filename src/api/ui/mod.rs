@@ -35,6 +35,7 @@ mod form;
 mod format;
 mod gpus;
 mod incidents;
+mod jobs;
 mod lifecycle;
 mod node;
 mod node_filter;
@@ -91,6 +92,7 @@ pub fn ui(api: Arc<Api>, gate: Arc<TokenAuthorizer>, dispatcher: Dispatcher) -> 
         .route("/ui/", get(show_fleet))
         .route("/ui/pool", get(show_pool).post(actions::of_pool))
         .route("/ui/node", get(show_node).post(actions::of_node))
+        .route("/ui/job", get(jobs::show))
         .route("/ui/repair", get(repair::show))
         .route("/ui/problem", axum::routing::post(actions::of_problem))
         .route("/ui/ticket", get(incidents::download_ticket))
@@ -160,6 +162,9 @@ async fn show_fleet(
     let target = match (ctx.fleet.pool(&wanted), ctx.fleet.node(&wanted)) {
         (Some(_), _) => format::pool_url(&wanted),
         (None, Some(_)) => format::node_url(&wanted),
+        (None, None) if ctx.has_leader() && jobs::explain(&ui, &ctx, &wanted).await.is_ok() => {
+            jobs::url(&wanted)
+        }
         (None, None) => format!("/ui/nodes?q={}", in_query(&wanted)),
     };
     Ok(Redirect::to(&target).into_response())
@@ -186,12 +191,13 @@ async fn show_node(
     let ctx = ui.page_context(&headers, &uri)?;
     let node = ctx.fleet.node(&named.id).cloned();
     let node = node.ok_or_else(|| not_found_page("node", &named.id))?;
+    let jobs = jobs::of_node(&ui, &ctx, &named.id).await;
     let request = GetNodeMetricsRequest { node_id: named.id };
     let path = "/navarch.OperatorService/GetNodeMetrics";
     // Only the leader has GPU metrics. If the call fails, the page shows them as not reported.
     let metrics: Result<GetNodeMetricsResponse, _> =
         actions::call(&ui, &ctx.principal, path, "", &request).await;
-    Ok(node::node(&ctx, &node, &metrics.unwrap_or_default()))
+    Ok(node::node(&ctx, &node, &metrics.unwrap_or_default(), &jobs))
 }
 
 async fn show_journal(

@@ -14,7 +14,12 @@ use super::{
 };
 use crate::{operator::explain_node, sentences::plain_sentence};
 
-pub(super) fn node(ctx: &PageContext, node: &Node, metrics: &GetNodeMetricsResponse) -> Html {
+pub(super) fn node(
+    ctx: &PageContext,
+    node: &Node,
+    metrics: &GetNodeMetricsResponse,
+    jobs: &Html,
+) -> Html {
     let id = node.id.as_str();
     let (square, state) = (Square::of(node, ctx), ctx.state(node));
     let pool = node.pool.as_ref().map(|pool| pool.as_str());
@@ -46,6 +51,7 @@ pub(super) fn node(ctx: &PageContext, node: &Node, metrics: &GetNodeMetricsRespo
         div class="columns" {
             div {
                 (lifecycle::card(ctx, node, &brief.details))
+                @if !node.is_gone() { (jobs) }
                 (super::incidents::of_node(ctx, id))
                 section class="card" id="news" data-live {
                     header { h2 { "Recent events" } span { "for this node" } }
@@ -67,6 +73,7 @@ fn condition(ctx: &PageContext, node: &Node, square: Square, cause: &str) -> Htm
         @if node.is_gone() { "The node accepts no work." }
         @else if square.is_trouble() { (untrusted(&plain_sentence(cause))) }
         @else if ctx.state(node) == NodeState::Spare { "The node is a standby spare, and accepts work only when its pool needs another node." }
+        @else if ctx.state(node) == NodeState::Kept { "The node is kept " (untrusted(cause)) "." }
         @else {
             "The node accepts work."
             @if is_replaced { " A replacement has been requested." }

@@ -153,8 +153,8 @@ pub(super) fn page_with_problems(
                     @if ctx.can_change() { (link("/ui/config", "Configuration")) }
                     }
                     form class="find" role="search" action="/ui/" method="get" {
-                        input type="search" id="find" name="find" aria-label="Find a node, pool or GPU"
-                            placeholder="Find a node, pool or GPU \u{a0} /";
+                        input type="search" id="find" name="find" aria-label="Find a node, pool, job or GPU"
+                            placeholder="Find a node, pool, job or GPU \u{a0} /";
                     }
                     div class="who" {
                         span class="live" id="live" { "served by " (status.name) }

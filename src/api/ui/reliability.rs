@@ -99,6 +99,7 @@ fn render(ctx: &PageContext, filter: &Filter) -> Result<Html, Status> {
                 h1 { @if is_observed { (text::percent(total.availability_percent)) " available" (text::silent_nodes(&total)) } @else { "No nodes were observed" } }
                 p { (minute(report.since)) " to " (minute(report.until)) " UTC. Observed node-days: " (text::amount(total.observed_node_days)) "." }
                 @if let Some(unobserved) = text::unobserved(&total) { p class="warn" { (unobserved) } }
+                @if let Some(losses) = text::job_losses(&report) { p { (losses) } }
                 @for note in &report.notes { p { (sentence(note)) } }
             }
             @if is_observed { dl class="stats" {

@@ -38,7 +38,7 @@ impl Square {
             (NodeState::Degraded, _) => "o",
             (NodeState::Draining | NodeState::Drained, _) => "h",
             (NodeState::Cordoned | NodeState::NotReady | NodeState::Terminated, _) => "k",
-            (NodeState::Spare, _) => "r",
+            (NodeState::Spare | NodeState::Kept, _) => "r",
             (NodeState::Unconfirmed, _) | (NodeState::Active, None) => "u",
             (NodeState::Active, Some(0)) => "a",
             (NodeState::Active, Some(1)) => "b",

@@ -11,7 +11,7 @@ use crate::{
 /// `navarch gpu ...`
 #[derive(Clone, Debug, Subcommand)]
 pub(crate) enum GpuCommand {
-    /// List quarantined GPUs; machines that contain one are rejected for a week
+    /// List quarantined GPUs; machines that contain one take no work
     List,
     /// Show the faults and repairs of a GPU across all machines, or of all GPUs of a node
     History {

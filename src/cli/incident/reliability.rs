@@ -89,8 +89,8 @@ fn print_tables(
         days(total.observed_node_days),
         text::silent_nodes(&total),
     ))?;
-    if let Some(unobserved) = text::unobserved(&total) {
-        printer.line(&unobserved)?;
+    for line in text::unobserved(&total).into_iter().chain(text::job_losses(report)) {
+        printer.line(&line)?;
     }
     printer.line("")?;
     let rows: Vec<_> = report.rows.iter().chain([&total]).cloned().collect();

@@ -157,7 +157,7 @@ pub(crate) fn outage_reason(node: &NodeInfo) -> &str {
 pub(crate) fn state_style(state: NodeState) -> CellStyle {
     match state {
         NodeState::Active => CellStyle::Good,
-        NodeState::Spare | NodeState::Terminated => CellStyle::Plain,
+        NodeState::Spare | NodeState::Kept | NodeState::Terminated => CellStyle::Plain,
         _ if state.is_failed() => CellStyle::Bad,
         _ => CellStyle::Warning,
     }

@@ -1,6 +1,7 @@
 use std::collections::BTreeMap;
 
 use clap::Args;
+use navarch_agent_protocol::driver_report::DRIVER_CLOSED;
 use navarch_client::rpc::ClearRuleVerdicts;
 use navarch_proto::api;
 use navarch_util::one_line;
@@ -136,6 +137,12 @@ fn outcome(after: Option<&api::NodeInfo>) -> String {
         }
         api::NodeStatus::Active => {
             format!("is still out of service in the scheduler ({})", node.cordoned_in_scheduler)
+        }
+        api::NodeStatus::Cordoned
+            if node.conditions.iter().any(|one| one.rule == DRIVER_CLOSED) =>
+        {
+            "takes jobs only once its agent has checked the GPU driver, which takes a few seconds"
+                .to_owned()
         }
         api::NodeStatus::Unhealthy | api::NodeStatus::Cordoned => "stays out of service".to_owned(),
         status => format!("is {}", short(status.as_str_name(), "NODE_STATUS")),

@@ -66,7 +66,13 @@ async fn fetch(
     let name = if kind == "node" { resolve::one(name, invocation).await? } else { name.to_owned() };
     let request = api::ExplainRequest { subject: format!("{kind}/{name}") };
     let explained = invocation.call::<Explain>(&format!("explain {kind} {name}"), request).await;
-    if kind == "pool" { suggest_pool(explained, &name, invocation).await } else { explained }
+    match explained {
+        _ if kind == "pool" => suggest_pool(explained, &name, invocation).await,
+        Err(failure) if kind == "job" && failure.kind() == FailureKind::NotFound => {
+            Err(failure.help("use a Slurm job ID, a Pod's NAMESPACE/NAME, or a process ID"))
+        }
+        _ => explained,
+    }
 }
 
 /// Explains the first resource that has this name.

@@ -17,10 +17,11 @@ use crate::{
 /// Maximum number of nodes with an unknown location to list by ID, unless the output is wide.
 const NAMED: usize = 5;
 /// The node states and their columns. Each node is counted in exactly one.
-const STATES: [(NodeState, &str); 11] = [
+const STATES: [(NodeState, &str); 12] = [
     (NodeState::Active, "Active"),
     (NodeState::Degraded, "Degraded"),
     (NodeState::Spare, "Spare"),
+    (NodeState::Kept, "Kept"),
     (NodeState::NotReady, "Not ready"),
     (NodeState::Cordoned, "Cordoned"),
     (NodeState::Drained, "Drained"),

@@ -61,8 +61,11 @@ keys! {
         jwt_key_file: text() => jwt_key_file;
         /// The environment variable with a token, instead of `jwt_key_file`.
         token_env: text() => token_env;
+        /// A file with a token, on every replica, instead of `jwt_key_file`. It is read for each
+        /// request, so you can renew the token.
+        token_file: text() => token_file;
         /// The prefixes of the drain reasons that your health checks set. Such a drain is not
-        /// maintenance, and ends with a verified repair. Default: `NHC:`.
+        /// maintenance, and ends with a repair that covers its cause. Default: `NHC:`.
         health_check_prefixes: texts().valid(check_prefixes) => health_check_prefixes;
     }
 
@@ -86,7 +89,9 @@ fn check(block: &Section<'_>, spec: &mut NotifierSpec) {
         }
     }
     let (slurm, kubernetes) = (SLURM.open(block, "slurm"), KUBERNETES.open(block, "kubernetes"));
-    for (section, key) in [(&slurm, "jwt_key_file"), (&kubernetes, "kubeconfig")] {
+    for (section, key) in
+        [(&slurm, "jwt_key_file"), (&slurm, "token_file"), (&kubernetes, "kubeconfig")]
+    {
         if let Some(section) = section
             && section.text(key).is_some_and(|path| !path.is_empty() && !path.starts_with('/'))
         {
@@ -148,13 +153,17 @@ fn check_prefixes(prefixes: &[String]) -> Result<(), String> {
     }
 }
 
-fn check_slurm(slurm: &Section<'_>, SlurmSpec { jwt_key_file, token_env, .. }: &mut SlurmSpec) {
-    match (jwt_key_file.is_empty(), token_env.is_empty()) {
-        (true, true) => slurm.missing("jwt_key_file", "/etc/navarch/jwt.key"),
-        (false, false) => {
-            slurm.problem("token_env", "cannot be combined with `jwt_key_file`; keep one of them");
+fn check_slurm(slurm: &Section<'_>, spec: &mut SlurmSpec) {
+    let SlurmSpec { jwt_key_file, token_env, token_file, .. } = &*spec;
+    let all =
+        [("jwt_key_file", jwt_key_file), ("token_env", token_env), ("token_file", token_file)];
+    let mut given = all.into_iter().filter(|(_, value)| !value.is_empty()).map(|(key, _)| key);
+    match (given.next(), given.next()) {
+        (None, _) => slurm.missing("jwt_key_file", "/etc/navarch/jwt.key"),
+        (Some(first), Some(second)) => {
+            slurm.problem(second, format!("cannot be combined with `{first}`; keep one of them"));
         }
-        _ => {}
+        (Some(_), None) => {}
     }
     if !token_env.is_empty() && !is_variable_name(token_env) {
         let message = format!("`{token_env}` is not the name of an environment variable");

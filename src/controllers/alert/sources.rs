@@ -19,6 +19,8 @@ use crate::scheduler::scheduler_nodes;
 const FAILING_FOR: Duration = Duration::from_mins(10);
 /// How long a node must be silent to be a problem. Most are declared lost before that.
 const SILENT_FOR: Duration = Duration::from_mins(2);
+/// The registrations within five minutes that show a crash loop. A boot causes up to three.
+const RESTARTS: usize = 6;
 /// How long a new leader waits for a call that is retried every minute.
 const RETRIED_WITHIN_MS: u64 = 180_000;
 
@@ -42,7 +44,7 @@ pub(crate) fn last_known(fleet: &FleetState, kind: ProblemKind) -> impl Iterator
 /// How long a reboot may explain a silence: 30 minutes.
 const REBOOT_MS: u64 = 1_800_000;
 
-/// Detects overload, silent nodes and duplicate node IDs.
+/// Detects overload, silent nodes, restarting agents and duplicate node IDs.
 pub(crate) struct Agents(pub(crate) Arc<Liveness>);
 
 impl ProblemSource for Agents {
@@ -63,6 +65,7 @@ impl ProblemSource for Agents {
             None => {}
         }
         all.extend(self.contested(fleet, now_ms));
+        all.extend(fleet.nodes().filter_map(|node| restarting(node, now)));
         let gone = fleet.inactive_nodes().filter(|node| node.is_gone() || node.is_lost()).count();
         if self.0.count_recently_seen(now_ms, interval_ms) + gone != fleet.node_count() {
             all.extend(fleet.nodes().filter_map(|node| self.silent(fleet, node, now)));
@@ -125,6 +128,18 @@ impl Agents {
             Problem::of_node(ProblemKind::NodeSilent, node, text).confirm_after(SILENT_FOR)
         })
     }
+}
+
+/// Each start of an agent sends a heartbeat, so its node is never silent.
+fn restarting(node: &Node, now: LogTime) -> Option<Problem> {
+    (node.recent_registrations(now) >= RESTARTS && !node.is_gone()).then(|| {
+        let text = format!(
+            "the agent of node {} has restarted at least {RESTARTS} times in five minutes, so its \
+             checks and repairs may never finish; read its log on the machine",
+            node.id
+        );
+        Problem::of_node(ProblemKind::AgentRestarting, node, text).alert_after(FAILING_FOR)
+    })
 }
 
 fn duplicate(node: &Node) -> Problem {

@@ -118,11 +118,18 @@ async fn recurring_fault_escalates_to_the_next_repair_and_quarantines_only_the_f
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn replacing_a_node_whose_fault_has_cleared_waits_for_its_jobs_and_quarantines_no_gpu() {
+async fn replacing_a_node_whose_fault_flaps_waits_for_its_jobs_and_quarantines_no_gpu() {
     let mut fleet = Fixture::with(|pool| pool.repair = vec!["replace".to_owned()]).await;
-    fleet.report(NODE, vec![check(Unhealthy)]).await;
-    fleet.report(NODE, vec![check(Unhealthy)]).await;
-    fleet.report(NODE, vec![]).await;
+    for is_flapping in [false, true] {
+        fleet.report(NODE, vec![check(Unhealthy)]).await;
+        fleet.report(NODE, vec![check(Unhealthy)]).await;
+        fleet.report(NODE, vec![]).await;
+        assert_eq!(fleet.operation(NODE).is_some(), is_flapping);
+        if !is_flapping {
+            super::lost_nodes_test::fail_launch(&mut fleet, FailureKind::LaunchTimeout).await;
+            fleet.run(HOUR).await;
+        }
+    }
     fleet.boot_requested().await;
     assert_eq!(fleet.deadline(NODE), None);
     fleet.finish_drain(NODE).await;

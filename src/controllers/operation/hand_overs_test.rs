@@ -255,8 +255,9 @@ async fn machine_that_returns_with_a_fault_is_not_handed_over_again() {
     owned.fleet.report("e1", vec![check(HealthStatus::Unhealthy)]).await;
     owned.run(30).await;
     assert_eq!(owned.fleet.progress("e1"), "fault await-owner running");
+    owned.run(HOUR).await;
     assert_eq!(owned.problems(), ["needs-replacement"]);
-    owned.fleet.register_in("x", "e1", "boot-3");
+    owned.boot_with("e1", ["new", "e1-gpu1"]).await;
     owned.fleet.report("e1", vec![]).await;
     owned.run(30).await;
     assert_eq!((&*owned.requests(), owned.fleet.status("e1")), ("e1", NodeStatus::Active));

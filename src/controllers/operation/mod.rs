@@ -43,6 +43,8 @@ mod escalation_test;
 #[cfg(test)]
 mod evidence_test;
 #[cfg(test)]
+mod fault_ends_test;
+#[cfg(test)]
 mod faults_test;
 #[cfg(test)]
 mod hand_overs_test;

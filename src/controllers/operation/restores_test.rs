@@ -4,7 +4,8 @@ use navarch_fleet::{IncidentClass, LogTime, NodeState};
 use navarch_proto::{
     api::NodeStatus,
     fleet::{
-        BeginAdoption, ConfirmNode, DrainNode, EndAdoption, NodeMemo, Workload, proposal::Kind,
+        BeginAdoption, ConfirmNode, DrainNode, EndAdoption, ForgetNode, NodeMemo, Workload,
+        proposal::Kind,
     },
     timestamp::to_unix_ms,
 };
@@ -136,4 +137,30 @@ async fn restored_drain_keeps_the_time_that_it_had_left_although_the_limit_was_l
     confirm(&mut fleet, faulty).await;
     resume(&mut fleet).await;
     assert!(fleet.deadline(NODE) > Some(4 * HOUR), "{:?}", fleet.deadline(NODE));
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn cordon_of_a_node_that_the_snapshot_lacks_comes_back_after_adopt_mode() {
+    let memo = later(async |fleet| fleet.cordon(NODE, 0)).await;
+    let mut fleet = Fixture::new().await;
+    restore(&mut fleet).await;
+    resume(&mut fleet).await;
+    fleet.register_in("", "late", "boot-1");
+    let confirm = ConfirmNode { node_id: "late".to_owned(), memo: Some(memo) };
+    fleet.world.accept(Kind::ConfirmNode(confirm));
+    assert_eq!(fleet.status("late"), NodeStatus::Cordoned);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn forgotten_node_gets_its_fault_back_from_its_agent_but_not_its_cordon() {
+    let mut fleet = Fixture::new().await;
+    fleet.register_in("", "s", "boot-1");
+    fleet.cordon("s", 0);
+    fleet.event("s", xid(79, "reboot", "s-gpu0")).await;
+    let memo = fleet.world.fleet().memo(&fleet.world.node("s"));
+    fleet.world.accept(Kind::ForgetNode(ForgetNode { node_id: "s".to_owned() }));
+    fleet.register_in("", "s", "boot-1");
+    fleet.world.accept(Kind::ConfirmNode(ConfirmNode { node_id: "s".to_owned(), memo }));
+    let node = fleet.world.node("s");
+    assert_eq!((node.faults().count(), node.operator_hold()), (1, None));
 }

@@ -5,7 +5,10 @@ use navarch_proto::api::NodeStatus;
 use navarch_scheduler::{DevicePlugin, LiftableCordon, SchedulerNode};
 
 use super::serving_test::{Cluster, JOIN_TIMEOUT};
-use crate::testing::fixture::{HOUR, NODE, xid};
+use crate::{
+    rollout::rollouts_test::request,
+    testing::fixture::{HOUR, NODE, xid},
+};
 
 const OLD_MS: u64 = 86_400_000;
 
@@ -29,7 +32,11 @@ impl Cluster {
         self.slurm.change(node, |node| {
             (node.cordoned_by_us, node.cordoned_by_others) = (None, Some("NHC: GPU".to_owned()));
             (node.not_ready, node.is_cordoned_automatically) = (Some("NHC: GPU".to_owned()), true);
-            node.liftable = Some(LiftableCordon { is_from_check: true, since_ms: Some(since_ms) });
+            node.liftable = Some(LiftableCordon {
+                is_from_check: true,
+                names_cause: true,
+                since_ms: Some(since_ms),
+            });
         });
     }
 
@@ -84,6 +91,38 @@ async fn health_check_drain_ends_once_with_the_verified_repair() {
         assert!(cluster.fleet.alerts().concat().contains("node-not-ready"));
         assert_eq!(cluster.count("take over"), 1);
     }
+}
+
+#[rstest::rstest]
+#[case::same_gpu("NHC: GPU 0 has ECC errors", true)]
+#[case::other_gpu("NHC: GPU 3 returns wrong values", false)]
+#[case::other_part("NHC: bad disk", false)]
+#[tokio::test(flavor = "current_thread")]
+async fn earlier_drain_of_a_health_check_ends_only_with_a_repair_of_its_cause(
+    #[case] reason: &str,
+    #[case] ends: bool,
+) {
+    let mut cluster = cluster().await;
+    cluster.fail_health_check(NODE, cluster.fleet.world.now_ms());
+    cluster.slurm.change(NODE, |node| node.cordoned_by_others = Some(reason.to_owned()));
+    cluster.run(30).await;
+    let mut fault = xid(79, "reboot", "m-i1-gpu0");
+    fault.message += " on GPU 0";
+    cluster.fleet.event(NODE, fault).await;
+    cluster.reboot(NODE, 1).await;
+    cluster.run(60).await;
+    assert_eq!(cluster.count("take over"), usize::from(ends));
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn rollout_leaves_a_node_alone_that_a_health_check_has_drained() {
+    let mut cluster = cluster().await;
+    cluster.fail_health_check(NODE, 1);
+    cluster.run(30).await;
+    cluster.fleet.start(request("reboot", 5)).await.unwrap();
+    cluster.run(60).await;
+    assert!(cluster.fleet.world.fleet().operations().next().is_some());
+    assert_eq!((cluster.fleet.operation(NODE), cluster.count("take over")), (None, 0));
 }
 
 #[tokio::test(flavor = "current_thread")]

@@ -40,6 +40,10 @@ impl Spares {
             let node_id = self.best_spare(fleet, pool, pool, now_ms).or_else(shared)?;
             return Some(Kind::ActivateSpare(ActivateSpare { node_id, pool: name.to_owned() }));
         }
+        if let Some(named) = fleet.ready_spares(name).find(|node| fleet.named_by(node).is_some()) {
+            let node_id = named.id.to_string();
+            return Some(Kind::ActivateSpare(ActivateSpare { node_id, pool: name.to_owned() }));
+        }
         if fleet.spares_to_reserve(pool) == 0 {
             let node_id = fleet.misplaced_spare(pool)?.id.to_string();
             return Some(Kind::ActivateSpare(ActivateSpare { node_id, pool: name.to_owned() }));

@@ -10,7 +10,7 @@ use navarch_proto::fleet::SchedulerNodeRecord;
 use navarch_scheduler::{LiftableCordon, Scheduler, SchedulerNode};
 use navarch_store::leader::{LeaderSession, Report};
 
-use super::view::SchedulerView;
+use super::{drain_causes, view::SchedulerView};
 
 /// A cordon that is set this soon after Navarch took one over counts as its return: one hour.
 const RETURNS_WITHIN_MS: u64 = 3_600_000;
@@ -44,8 +44,8 @@ pub(super) async fn take_over(
     }
 }
 
-/// Returns whether the node's automatic cordon has outlived its cause: a repair has been verified,
-/// or the cordon was meant for an earlier machine.
+/// Returns whether the node's automatic cordon has outlived its cause: a repair that covers it has
+/// been verified, or the cordon was meant for an earlier machine.
 pub(super) fn is_obsolete(
     fleet: &FleetState,
     node: &Node,
@@ -61,7 +61,7 @@ pub(super) fn is_obsolete(
     }
     let taken_ms = node.scheduler.as_ref().map_or(0, |status| status.taken_over_ms);
     if let Some(operation) = node.operation().filter(|_| awaits_only_scheduler(fleet, node, now)) {
-        return (operation.has_tried_repair() || !cordon.is_from_check)
+        return drain_causes::is_over(fleet, operation, seen, cordon, now)
             && operation.started_at.is_some_and(|at| taken_ms < at.as_ms());
     }
     let is_new = !node.has_joined_scheduler() || node.is_joining();

@@ -2,12 +2,12 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use navarch_fleet::{ConditionSource, FleetState, Instance, Node};
+use navarch_fleet::{ConditionSource, FleetState, Instance, LogTime, Node, Occupancy};
 use navarch_proto::fleet::{LearnedShapes, PoolSpec, not_ready::Verdict};
 use navarch_provider::{catalogue::abstract_type, drift::Drift};
 use navarch_scheduler::{SchedulerNode, learn};
 
-use super::{occupation::Occupation, view::SchedulerView};
+use super::{occupation::Occupation, schedulers::Schedulers, view::SchedulerView};
 
 /// Maximum launch locations per pool for which a node shape (resources, labels, taints) is stored.
 const MAX_SHAPES: usize = 16;
@@ -99,6 +99,19 @@ impl SchedulerView {
             let shape = learn(known, nodes).filter(|_| has_room);
             shapes.by_location.extend(shape.map(|shape| (location, shape)));
         }
+    }
+
+    /// Notes the nodes without a job that another witness finds busy.
+    pub(super) fn note_occupied(&mut self, fleet: &FleetState, schedulers: &Schedulers) {
+        let now = LogTime::from_ms(self.at_ms);
+        let name = |id: &String| {
+            let seen = self
+                .node(id)
+                .filter(|seen| seen.work.is_empty() && !self.snapshot.waiting.is_empty())?;
+            matches!(schedulers.observe(fleet, fleet.node(id)?, now).occupancy, Occupancy::Busy(_))
+                .then(|| seen.name.clone())
+        };
+        self.occupied = self.indexes.keys().filter_map(name).collect();
     }
 
     fn is_ready(&self, node: &Node, seen: &SchedulerNode) -> bool {

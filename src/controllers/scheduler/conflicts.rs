@@ -15,6 +15,10 @@ use crate::alert::sources::{ProblemSource, last_known};
 /// How long another controller may keep a broken node from its repair. Google's host maintenance takes
 /// up to four hours.
 const MARKED_MS: u64 = 6 * HOUR_MS;
+/// How long another controller's work may stop a kubelet or slurmd, and how long that may take to start
+/// after a boot.
+const UNUSABLE_FOR: Duration = Duration::from_mins(10);
+const AFTER_BOOT: Duration = Duration::from_mins(1);
 /// How long a dead job gets to exit by itself before it is a problem.
 const DEAD_FOR: Duration = Duration::from_mins(2);
 /// The end of the key of a dead job's problem.
@@ -64,6 +68,21 @@ impl Subject<'_> {
             );
             Problem::of_node(ProblemKind::LastingMark, node, text).since(since)
         })
+    }
+
+    /// Reports a node that its scheduler cannot use although its agent runs. Under another controller's
+    /// mark, that is no fault.
+    fn hidden_outage(&self) -> Option<Problem> {
+        let Self { view, node, seen, .. } = *self;
+        let mark = seen.mark.filter(|mark| mark.meaning == Meaning::Maintenance)?;
+        let why = seen.not_ready.as_ref().filter(|_| !seen.is_responding && !node.is_lost())?;
+        let has_booted = node.lifecycle().rebooted_at > Some(node.maintenance_since()?);
+        let text = format!(
+            "{} cannot use node {} although its agent runs: {why}; {}, so check the machine",
+            view.name, node.id, mark.text
+        );
+        let problem = Problem::of_node(ProblemKind::LastingMark, node, text);
+        Some(problem.confirm_after(if has_booted { AFTER_BOOT } else { UNUSABLE_FOR }))
     }
 
     /// Reports a job that has died since the node's maintenance began. Navarch does not evict it, and
@@ -138,7 +157,7 @@ impl ProblemSource for Conflicts {
                     let one = Subject { fleet, view: &view, node, seen };
                     let found = [
                         one.competing_repair(),
-                        one.lasting_mark(),
+                        one.lasting_mark().or_else(|| one.hidden_outage()),
                         one.dead_job(),
                         one.stopped_upgrades(),
                         one.repeated_launches(),

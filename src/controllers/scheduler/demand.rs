@@ -58,7 +58,10 @@ impl Attempts {
         placement_time: Duration,
     ) {
         let (waiting, now_ms) = (&view.snapshot.waiting, view.at_ms);
-        let obstructed = self.check.observe(work, &usage.idle, waiting, placement_time, now_ms);
+        // A job that does not start beside an occupied machine says nothing about a free one.
+        let free: Vec<_> =
+            usage.idle.iter().copied().filter(|one| !view.occupied.contains(&one.name)).collect();
+        let obstructed = self.check.observe(work, &free, waiting, placement_time, now_ms);
         let jobs = || self.check.backoffs().into_iter().take(MAX_BACKOFFS);
         let is_known = |(id, job): (&String, &JobBackoff)| {
             let known = self.backoffs.jobs.get(id);
@@ -72,7 +75,8 @@ impl Attempts {
         work.present_nodes = usage.present.saturating_sub(obstructed);
         work.free_nodes = pool.max_nodes.saturating_sub(usage.busy + usage.held + usage.unusable);
         work.unplaceable = self.check.unplaceable();
-        work.is_backing_off = self.backoffs.waste.is_some_and(|one| now_ms < one.until_ms);
+        let pause = self.backoffs.waste.filter(|one| now_ms < one.until_ms);
+        work.backoff_from = pause.map(|one| one.least_nodes);
     }
 }
 
@@ -161,7 +165,9 @@ impl PoolMemories {
             let lacks_machines =
                 waiting.nodes.max(waiting.unknown_fit.min(1)) > works[at].present_nodes;
             if let Some(attempts) = self.attempts.get_mut(name).filter(|_| lacks_machines) {
-                waste::begin_round(&mut attempts.backoffs, view.at_ms);
+                let is_sized = waiting.unknown_fit == 0 && fleet.records_machines();
+                let least_nodes = waiting.least_nodes.filter(|_| is_sized).unwrap_or(0);
+                waste::begin_round(&mut attempts.backoffs, least_nodes, view.at_ms);
             }
             let demand = match view.doubt(Some(name)) {
                 Some(summary) => PoolDemand { summary, ..PoolDemand::default() },

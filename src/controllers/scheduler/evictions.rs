@@ -157,8 +157,8 @@ impl Planner<'_> {
         evicted.has_only_dead_processes = false;
         if let Some(permission) = dead_work_permission(&mut self.gate, node) {
             orders.has_deadline = true;
+            self.add_dead(&mut orders, subject, evicted, &permission);
             if permission.deadline() <= self.now {
-                self.add_dead(&mut orders, subject, evicted, &permission);
                 evicted.note_dead(&seen.work, &gpus, &scope, self.now.as_ms());
             }
         }
@@ -272,12 +272,13 @@ impl Planner<'_> {
         }
     }
 
-    /// Returns the jobs that are evicted at the deadline for dead work.
+    /// Returns the jobs that are evicted as dead. One that has crashed does not wait until that `is_due`.
     pub(super) fn dead_jobs<'b>(
         &self,
         node: &Node,
         seen: &'b SchedulerNode,
         gpus: &JobGpus<'_>,
+        is_due: bool,
     ) -> Vec<&'b Work> {
         let Some(fault) = self.fleet.stopping_faults(node).next() else { return Vec::new() };
         // Kubernetes rounds the time of a crash down to a second.
@@ -287,7 +288,8 @@ impl Planner<'_> {
             true => !self.ends_single_jobs,
             false => {
                 !job.is_protected
-                    && (gpus.is_stopped(job) || job.crashed_ms.is_some_and(|at| at >= failed_ms))
+                    && ((is_due && gpus.is_stopped(job))
+                        || job.crashed_ms.is_some_and(|at| at >= failed_ms))
             }
         };
         let dead: Vec<_> = seen.work.iter().filter(is_dead).collect();
@@ -303,7 +305,8 @@ impl Planner<'_> {
     ) {
         let is_left =
             |job: &&Work| !(evicted.is_dead(job) || (job.has_returned && evicted.includes_return));
-        for job in self.dead_jobs(node, seen, gpus).into_iter().filter(is_left) {
+        let dead = self.dead_jobs(node, seen, gpus, permission.deadline() <= self.now);
+        for job in dead.into_iter().filter(is_left) {
             orders.frees_all_gpus |= gpus.holds_all(job);
             orders.endings.push((job.clone(), Ending::Dead, permission.clone()));
         }

@@ -157,6 +157,11 @@ impl<'a> JobGpus<'a> {
 
     /// Returns whether a job certainly depends on a GPU that has stopped.
     pub(super) fn is_stopped(&self, job: &Work) -> bool {
+        self.stopping_fault(job).is_some()
+    }
+
+    /// Returns the first fault that has certainly stopped a GPU on which a job depends.
+    pub(super) fn stopping_fault(&self, job: &Work) -> Option<&Condition> {
         let held = self.held(job);
         let depends_on = |gpu: &StoppedGpu| {
             let has_it = gpu.uuid.as_ref().is_some_and(|uuid| held.uuids.contains(uuid));
@@ -173,7 +178,15 @@ impl<'a> JobGpus<'a> {
         let is_marked = job.has_unhealthy_gpu
             && !(held.is_complete || held.is_disputed)
             && (1..=stopped.len() as u64).contains(&self.seen.gpu_clients.withheld);
-        is_marked || self.stopped.iter().any(depends_on)
+        let own = self.stopped.iter().filter(|gpu| is_marked || depends_on(gpu));
+        own.map(|gpu| &gpu.fault).min_by_key(|fault| fault.first_seen)
+    }
+
+    /// Returns the indexes of a job's GPUs, if they are known.
+    pub(super) fn indexes(&self, job: &Work) -> Option<Vec<i32>> {
+        let held = self.held(job);
+        let own = self.gpus.iter().filter(|gpu| held.is_all || held.uuids.contains(&gpu.uuid));
+        (held.is_all || held.is_complete).then(|| own.map(|gpu| gpu.index).collect())
     }
 
     /// Returns whether the agent may see a process inside `scope` that `is_known` does not accept.

@@ -1,9 +1,6 @@
 //! Records what happens to jobs, notifies their owners, and sends the signals that jobs ask for.
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-};
+use std::collections::BTreeSet;
 
 use futures::{StreamExt as _, stream};
 use navarch_fleet::{
@@ -11,18 +8,19 @@ use navarch_fleet::{
 };
 use navarch_proto::{
     api::{JobOutcome, JobRecord},
-    fleet::{RecordJobs, proposal::Kind},
+    fleet::{RecordJobs, job_claim::Basis, proposal::Kind},
 };
 use navarch_scheduler::{Ending, Scheduler, SchedulerNode, Work};
 use navarch_store::leader::{LeaderSession, Report};
 
 use super::{
-    evictions::Orders, job_gpus::failed_at_ms, node_steps::Call, pass::CALLS, view::SchedulerView,
+    evictions::Orders,
+    failures::Hit,
+    job_gpus::failed_at_ms,
+    job_moves::{JobMoves, REMEMBER_MS},
+    node_steps::Call,
+    pass::CALLS,
 };
-
-/// How long a job that has left its node is remembered, in milliseconds. A job that a fault has
-/// crashed can disappear before the fault is reported.
-const REMEMBER_MS: u64 = 120_000;
 
 /// A job's ID, attempt and outcome, and its node. A signal has no node, as it reaches the whole job.
 type Key = (String, String, JobOutcome, String);
@@ -60,18 +58,70 @@ pub(super) fn of_dead_machine(
     seen.work.iter().filter(|job| !job.has_returned).map(hit).collect()
 }
 
-fn is_same(one: &Work, other: &Work) -> bool {
-    (&one.id, &one.attempt) == (&other.id, &other.attempt)
+/// Returns the notices for the jobs that have lost their machines, even if they have left them already.
+pub(super) fn of_lost_machines(hits: &[Hit<'_>]) -> Vec<Notice> {
+    let down = hits.iter().filter(|hit| hit.basis == Basis::Down);
+    down.map(|hit| Notice::new(hit.node, hit.job, JobOutcome::Hit, hit.reason.clone())).collect()
+}
+
+/// Returns everything that applies to a node's jobs now, whether or not it was sent.
+pub(super) fn of_node(
+    moves: &JobMoves,
+    node: &Node,
+    seen: &SchedulerNode,
+    orders: &Orders,
+    call: Option<&Call>,
+    now: LogTime,
+) -> Vec<Notice> {
+    let mut notices = Vec::new();
+    let mut add = |job: &Work, outcome: JobOutcome, reason: String| {
+        notices.push(Notice::new(node, job, outcome, reason));
+    };
+    if let Some(fault) =
+        node.faults().next().filter(|one| now < one.first_seen.plus_ms(REMEMBER_MS))
+    {
+        let departed = moves.departed(node.id.as_str());
+        let crashed = departed.iter().filter(|one| one.at_ms >= failed_at_ms(fault));
+        // Jobs keep starting on a faulty node in observe mode.
+        let is_later = |job: &Work| moves.has_started_since(node, job, fault.first_seen);
+        for job in crashed
+            .map(|one| &one.job)
+            .chain(&seen.work)
+            .filter(|job| !job.has_returned && !is_later(job))
+        {
+            add(job, JobOutcome::Hit, fault.message.to_string());
+        }
+    }
+    for (job, permission) in &orders.signals {
+        let (name, at) =
+            (job.signal.map_or("", |one| one.name()), permission.deadline().to_timestamp());
+        add(
+            job,
+            JobOutcome::Signaled,
+            format!("{name} for the deadline at {at}; {}", permission.reason()),
+        );
+    }
+    for (job, ending, permission) in &orders.endings {
+        let reason = match ending {
+            Ending::Overdue if !permission.is_interruption() => overdue(permission.reason()),
+            Ending::Overdue | Ending::Dead => permission.reason().to_owned(),
+        };
+        add(job, JobOutcome::Evicted, reason);
+    }
+    for job in orders.drained(seen).filter(|_| matches!(call, Some(Call::Evict(_)))) {
+        if let Some(permission) = &orders.overdue {
+            add(job, JobOutcome::Evicted, overdue(permission.reason()));
+        } else if job.is_movable {
+            let reason = format!("the node is draining: {}", node.scheduling_reason);
+            add(job, JobOutcome::Evicted, reason.trim_end_matches([':', ' ']).to_owned());
+        }
+    }
+    notices
 }
 
 /// What this leader remembers about the jobs of one scheduler.
 #[derive(Default)]
 pub(super) struct JobNotices {
-    previous: Option<Arc<SchedulerView>>,
-    /// By node ID, the jobs that have left, with the time of the first poll without them.
-    departed: BTreeMap<String, Vec<(u64, Work)>>,
-    /// By node ID, the jobs that have started, with the time of the last poll without them.
-    arrived: BTreeMap<String, Vec<(u64, Work)>>,
     /// The notices that still apply and were sent. The log has them too.
     sent: BTreeSet<Key>,
     /// The signals that are recorded, but that the scheduler has not accepted.
@@ -79,84 +129,6 @@ pub(super) struct JobNotices {
 }
 
 impl JobNotices {
-    /// Notes the jobs that have left their nodes or started since the previous poll.
-    pub(super) fn compare(&mut self, view: &Arc<SchedulerView>) {
-        let Some(previous) = self.previous.replace(Arc::clone(view)) else { return };
-        for (changes, with, without) in
-            [(&mut self.departed, &previous, view), (&mut self.arrived, view, &previous)]
-        {
-            changes.retain(|_, jobs| {
-                jobs.retain(|(at_ms, _)| view.at_ms < at_ms.saturating_add(REMEMBER_MS));
-                !jobs.is_empty()
-            });
-            for id in with.indexes.keys() {
-                let others = without.node(id).map_or(&[][..], |seen| &seen.work);
-                let jobs = with.node(id).into_iter().flat_map(|seen| &seen.work);
-                for job in jobs.filter(|job| !others.iter().any(|one| is_same(one, job))) {
-                    changes.entry(id.clone()).or_default().push((without.at_ms, job.clone()));
-                }
-            }
-        }
-    }
-
-    /// Returns everything that applies to a node's jobs now, whether or not it was sent.
-    pub(super) fn of_node(
-        &self,
-        node: &Node,
-        seen: &SchedulerNode,
-        orders: &Orders,
-        call: Option<&Call>,
-        now: LogTime,
-    ) -> Vec<Notice> {
-        let mut notices = Vec::new();
-        let mut add = |job: &Work, outcome: JobOutcome, reason: String| {
-            notices.push(Notice::new(node, job, outcome, reason));
-        };
-        if let Some(fault) =
-            node.faults().next().filter(|one| now < one.first_seen.plus_ms(REMEMBER_MS))
-        {
-            let departed = self.departed.get(node.id.as_str()).into_iter().flatten();
-            let crashed = departed.filter(|(at_ms, _)| *at_ms >= failed_at_ms(fault));
-            // Jobs keep starting on a faulty node in observe mode.
-            let is_later = |job: &Work| {
-                let mut arrived = self.arrived.get(node.id.as_str()).into_iter().flatten();
-                arrived.any(|(at_ms, one)| *at_ms > fault.first_seen.as_ms() && is_same(one, job))
-            };
-            for job in crashed
-                .map(|(_, job)| job)
-                .chain(&seen.work)
-                .filter(|job| !job.has_returned && !is_later(job))
-            {
-                add(job, JobOutcome::Hit, fault.message.to_string());
-            }
-        }
-        for (job, permission) in &orders.signals {
-            let (name, at) =
-                (job.signal.map_or("", |one| one.name()), permission.deadline().to_timestamp());
-            add(
-                job,
-                JobOutcome::Signaled,
-                format!("{name} for the deadline at {at}; {}", permission.reason()),
-            );
-        }
-        for (job, ending, permission) in &orders.endings {
-            let reason = match ending {
-                Ending::Overdue if !permission.is_interruption() => overdue(permission.reason()),
-                Ending::Overdue | Ending::Dead => permission.reason().to_owned(),
-            };
-            add(job, JobOutcome::Evicted, reason);
-        }
-        for job in orders.drained(seen).filter(|_| matches!(call, Some(Call::Evict(_)))) {
-            if let Some(permission) = &orders.overdue {
-                add(job, JobOutcome::Evicted, overdue(permission.reason()));
-            } else if job.is_movable {
-                let reason = format!("the node is draining: {}", node.scheduling_reason);
-                add(job, JobOutcome::Evicted, reason.trim_end_matches([':', ' ']).to_owned());
-            }
-        }
-        notices
-    }
-
     /// Stores the new notices in the log, and only then sends them. A leader that fails in between
     /// loses a message or a signal, but no job gets its signal twice.
     pub(super) async fn send(
@@ -217,19 +189,24 @@ fn records(fleet: &FleetState, notices: &[Notice]) -> Vec<Kind> {
 /// Sends a notice, and returns the error if its signal failed. A message is not retried.
 async fn deliver(scheduler: &dyn Scheduler, notice: &Notice) -> (Key, Option<String>) {
     let Notice { job, record } = notice;
-    let topic = match record.outcome() {
-        JobOutcome::Signaled => "DrainWarning",
-        JobOutcome::Evicted | JobOutcome::Ended => "EvictionRequested",
-        JobOutcome::Hit | JobOutcome::Unspecified => "NodeFault",
-    };
     if record.outcome() == JobOutcome::Signaled
         && let Err(why) = scheduler.signal(job).await
     {
         let job = describe_job(&job.to_record());
         return (notice.key(), Some(format!("cannot signal {job}: {why}")));
     }
+    notify_owner(scheduler, job, record).await;
+    (notice.key(), None)
+}
+
+/// Leaves a message about `record` for the job's owner.
+pub(super) async fn notify_owner(scheduler: &dyn Scheduler, job: &Work, record: &JobRecord) {
+    let topic = match record.outcome() {
+        JobOutcome::Signaled => "DrainWarning",
+        JobOutcome::Evicted | JobOutcome::Ended => "EvictionRequested",
+        _ => "NodeFault",
+    };
     if let Err(error) = scheduler.notify_owner(job, topic, &describe_outcome(record)).await {
         tracing::warn!(job = job.id, %error, "cannot notify the owner of a job");
     }
-    (notice.key(), None)
 }

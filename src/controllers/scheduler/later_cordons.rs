@@ -2,8 +2,6 @@
 //! Their faults and reasons are lost, so the end of adopt mode would return the nodes to service.
 //! It also finds the reverse: nodes that are back in service, but whose repair the snapshot lacks.
 
-use std::collections::BTreeSet;
-
 use navarch_fleet::{FleetState, LogTime, Mode, Node, SchedulingState, some_of};
 use navarch_proto::fleet::NotifierSpec;
 use navarch_scheduler::{SchedulerError, SchedulerNode};
@@ -35,7 +33,7 @@ async fn objections_in(
 ) -> Result<Vec<String>, SchedulerError> {
     let scheduler = notifiers.scheduler(fleet, spec)?;
     let (name, snapshot) = (scheduler.name(), scheduler.snapshot().await?);
-    let view = matching::view(fleet, spec, name, snapshot, &BTreeSet::new());
+    let view = matching::view(fleet, spec, name, snapshot);
     let cordoned: Vec<String> = fleet
         .nodes()
         .filter(|node| node.scheduling_state == SchedulingState::Active)

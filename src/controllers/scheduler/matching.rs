@@ -28,7 +28,6 @@ pub(super) fn view(
     spec: &NotifierSpec,
     name: &'static str,
     mut snapshot: Snapshot,
-    cordoned_before: &BTreeSet<String>,
 ) -> SchedulerView {
     let mut view = SchedulerView { name, ..SchedulerView::default() };
     let (mut matches, mut unknown) = (Vec::new(), Vec::new());
@@ -39,7 +38,7 @@ pub(super) fn view(
             Match::Unknown => unknown.push(index),
         }
     }
-    keep_best(matches, &mut view.indexes, &mut snapshot.nodes, cordoned_before);
+    keep_best(matches, &mut view.indexes, &snapshot.nodes);
     let open = fleet.nodes().filter(|node| {
         is_live(node)
             && !view.indexes.contains_key(node.id.as_str())
@@ -53,7 +52,7 @@ pub(super) fn view(
     unknown.extend(view.gone.iter().filter(|index| snapshot.nodes[**index].is_responding));
     let named = |index: usize| Some((by_host(&snapshot.nodes[index])?.to_owned(), index));
     let matches = unknown.into_iter().filter_map(named).collect();
-    keep_best(matches, &mut view.indexes, &mut snapshot.nodes, cordoned_before);
+    keep_best(matches, &mut view.indexes, &snapshot.nodes);
     // A sleeping node is also the placeholder for a machine that Navarch launches, so it matches only
     // other machines.
     let asleep =
@@ -125,21 +124,14 @@ fn note_unknown_pools(fleet: &FleetState, spec: &NotifierSpec, view: &mut Schedu
 fn keep_best(
     matches: Vec<(String, usize)>,
     indexes: &mut BTreeMap<String, usize>,
-    nodes: &mut [SchedulerNode],
-    cordoned_before: &BTreeSet<String>,
+    nodes: &[SchedulerNode],
 ) {
     let rank = |seen: &SchedulerNode| (seen.is_responding, !seen.work.is_empty());
-    for (id, mut other) in matches {
+    for (id, other) in matches {
         let best = indexes.entry(id).or_insert(other);
         if rank(&nodes[other]) > rank(&nodes[*best]) {
-            std::mem::swap(best, &mut other);
+            *best = other;
         }
-        // A machine can have both a stale and a current node in the scheduler. If Navarch cordoned
-        // only the stale node, the current node must not be mistaken for one that an operator
-        // uncordoned.
-        nodes[*best].was_never_cordoned |= other != *best
-            && nodes[other].cordoned_by_us.is_some()
-            && !cordoned_before.contains(&nodes[*best].name);
     }
 }
 

@@ -54,7 +54,8 @@ async fn drained_machine_that_rejoins_the_scheduler_under_a_new_name_is_cordoned
     world.poll().await;
     world.slurm.change("renamed", |node| node.cordoned_by_us = None);
     world.poll().await;
-    assert_eq!(world.state("m-i1"), "active");
+    assert_eq!(world.state("m-i1"), "drained");
+    assert!(world.slurm.take_calls()[0].starts_with("hold renamed"));
 }
 
 #[tokio::test(flavor = "current_thread")]

@@ -12,9 +12,12 @@
 //! | `testimony` | a scheduler's answer to whether a node has work |
 //! | `node_steps` | plans one node's cordon, uncordon or drain completion |
 //! | `job_gpus` | which GPUs each job of a node has |
-//! | `restarts` | keeps a spare for the job that has lost a node |
+//! | `job_moves`, `failures` | the jobs that have just left a node, and those that a failure has hit |
+//! | `restarts`, `fates` | follows such a job until it runs again, and requeues it after a crash |
+//! | `kept_nodes` | the spares that are kept for a job, or that it names |
+//! | `job_finder` | finds a job for `explain job` |
 //! | `own_replicas` | keeps drains from stopping Navarch's own group |
-//! | `dead_machines` | releases the Pods of a machine that is off |
+//! | `dead_machines` | releases the jobs of a machine that is off or gone |
 //! | `evictions` | which jobs are signaled or evicted, and when |
 //! | `job_notices` | records what happens to jobs, and notifies their owners |
 //! | `scheduler_nodes` | the controller that polls each scheduler |
@@ -42,11 +45,18 @@ pub(crate) mod conflicts;
 pub(crate) mod dead_machines;
 pub(crate) mod demand;
 mod device_plugins;
+mod drain_causes;
 mod evictions;
+mod failures;
+mod fates;
+mod forgotten;
 mod gpu_clients;
+mod job_finder;
 mod job_gpus;
+mod job_moves;
 mod job_notices;
 pub(crate) mod job_results;
+mod kept_nodes;
 pub(crate) mod later_cordons;
 pub(crate) mod lost_nodes;
 mod matching;
@@ -90,6 +100,8 @@ mod neighbors_test;
 mod own_replicas_test;
 #[cfg(test)]
 mod readiness_test;
+#[cfg(test)]
+mod restarts_test;
 #[cfg(test)]
 mod scheduling_test;
 #[cfg(test)]

@@ -72,8 +72,8 @@ async fn return_to_observe_lifts_cordons_except_for_a_running_reset_and_an_opera
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn reboot_by_others_with_clear_checks_ends_a_fault_below_repair_mode() {
-    for (mode, ends) in [("observe", true), ("cordon", true), ("repair", false)] {
+async fn reboot_by_others_with_clear_checks_ends_a_fault_in_every_mode() {
+    for mode in ["observe", "cordon", "repair"] {
         let mut racks = Racks::new(mode).await;
         racks.slurm.run("n0", &["job 1"]);
         racks.fail("n0").await;
@@ -82,8 +82,8 @@ async fn reboot_by_others_with_clear_checks_ends_a_fault_below_repair_mode() {
         racks.fleet.report("n0", vec![check(HealthStatus::Unknown)]).await;
         assert_eq!(racks.fleet.world.node("n0").faults().count(), 1, "{mode}");
         racks.fleet.report("n0", Vec::new()).await;
-        assert_eq!(racks.fleet.status("n0") == NodeStatus::Active, ends, "{mode}");
-        assert_eq!(racks.fleet.operation("n0").is_none(), ends, "{mode}");
+        assert_eq!(racks.fleet.status("n0"), NodeStatus::Active, "{mode}");
+        assert!(racks.fleet.operation("n0").is_none(), "{mode}");
     }
 }
 

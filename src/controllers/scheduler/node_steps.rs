@@ -1,11 +1,16 @@
 use navarch_analysis::Permission;
-use navarch_fleet::{FleetState, Mode, Node, Observed, SchedulingState};
-use navarch_proto::fleet::{SchedulerNodeRecord, UncordonNode, proposal::Kind};
+use navarch_fleet::{FleetState, Mode, Node, Observed, SchedulingState, shell_command};
+use navarch_proto::fleet::{SchedulerNodeRecord, proposal::Kind};
 use navarch_scheduler::{DriverUpgrade, SchedulerNode};
 use navarch_util::one_line;
 
 use super::{occupation::describe_work, testimony::is_acted_on, view::SchedulerView};
 use crate::operation::drain::drains::{accept, conclude};
+
+/// What follows the reason of a cordon that Navarch has written again.
+const SET_AGAIN: &str = " (set again; ";
+/// Why Navarch's cordon outlasts an uncordon: a resume would cancel the request.
+const REQUEST: &str = "it waits for the reboot or shutdown that was requested there";
 
 /// A request to the scheduler about one node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -40,7 +45,7 @@ pub(super) struct Draining {
 }
 
 /// Compares a fleet node with its scheduler node. A cordon that was set outside Navarch is recorded
-/// but never changed.
+/// but never changed. Nothing in the scheduler ends one of Navarch's.
 pub(super) fn plan(
     fleet: &FleetState,
     node: &Node,
@@ -65,17 +70,8 @@ pub(super) fn plan(
         _ if drain.is_some() || node.is_lost() => describe_work(&seen.work),
         _ => String::new(),
     };
-    let manual = others.filter(|_| !seen.is_cordoned_automatically).or(seen.maintenance.as_deref());
-    let mut record = SchedulerNodeRecord {
-        node_id: node.id.as_str().to_owned(),
-        cordoned_by_us: ours && is_out,
-        cordoned_by_others: manual.or(others).unwrap_or_default().to_owned(),
-        waits_for,
-        is_automatic: seen.is_cordoned_automatically && manual.is_none(),
-        ..SchedulerNodeRecord::default()
-    };
-    let was_cordoned = !seen.was_never_cordoned
-        && node.scheduler.as_ref().is_some_and(|record| record.cordoned_by_us);
+    let mut record = record_of(node, seen, is_out, waits_for);
+    let was_cordoned = node.scheduler.as_ref().is_some_and(|record| record.cordoned_by_us);
     let (call, step) = match (is_out, is_held) {
         _ if fleet.mode_of(node) == Mode::Observe => {
             ((ours && !seen.has_request).then_some(Call::Release), None)
@@ -93,23 +89,23 @@ pub(super) fn plan(
             (None, None)
         }
         (false, _) if node.is_unconfirmed() && !is_acted_on(fleet, node) => (None, None),
-        (true, false) if was_cordoned && node.spare_since.is_none() => {
-            (None, Some(resumed(fleet, node, view.name)))
-        }
+        // A missing mark is no order: the scheduler may have lost it.
+        (true, false) if was_cordoned => (Some(Call::Hold(with_advice(node))), None),
         (true, false) => (Some(Call::Hold(node.reason().to_owned())), None),
         // A lost node is restarted or replaced once it is idle, so it is cordoned in the scheduler
         // to keep new jobs away. If an operator resumes it there, it is cordoned again.
         (false, _) if is_acted_on(fleet, node) => {
             ((!is_held).then(|| Call::Hold(node.reason().to_owned())), None)
         }
-        // The record changes first, so that no leader takes the release for an operator's.
-        (false, _) if is_opened && was_cordoned => (None, None),
         (false, _) if seen.has_request => (None, None),
         (false, _) if ours => ((!may_be_next_spare(fleet, node)).then_some(Call::Release), None),
-        (false, _) => (None, None),
+        (false, _) => (seen.has_stale_mark.then_some(Call::Release), None),
         (true, true) if is_outdated(node, seen) => {
             let unaccepted = drain.filter(|drain| !drain.accepted);
-            (Some(Call::UpdateReason(node.reason().to_owned())), unaccepted.map(|_| accept(node)))
+            let has_advice =
+                seen.cordoned_by_us.as_ref().is_some_and(|one| one.contains(SET_AGAIN));
+            let reason = if has_advice { with_advice(node) } else { node.reason().to_owned() };
+            (Some(Call::UpdateReason(reason)), unaccepted.map(|_| accept(node)))
         }
         (true, true) => draining.map_or((None, None), |one| drain_step(fleet, node, seen, one)),
     };
@@ -118,7 +114,7 @@ pub(super) fn plan(
 
 /// Returns whether Navarch's cordon has to be written again. An accepted drain keeps its reason.
 fn is_outdated(node: &Node, seen: &SchedulerNode) -> bool {
-    let reason = seen.cordoned_by_us.as_deref();
+    let reason = seen.cordoned_by_us.as_deref().and_then(|text| text.split(SET_AGAIN).next());
     let has_old_reason = reason.is_some_and(|reason| one_line(reason) != one_line(node.reason()));
     seen.ownership.has_outdated_cordon
         || (has_old_reason
@@ -140,15 +136,40 @@ fn drain_step(
     ((unfinished.is_some() || !seen.work.is_empty()).then_some(Call::Evict(overdue)), step)
 }
 
-/// Builds the proposal for a node that an operator resumed in the scheduler. Like `navarch
-/// uncordon --clear-faults`, it ends the drain and clears the node's unhealthy status.
-fn resumed(fleet: &FleetState, node: &Node, scheduler: &str) -> Kind {
-    let other = if fleet.restored_ms() > 0 { " or the pre-restore replica group" } else { "" };
-    Kind::UncordonNode(UncordonNode {
+/// Returns what the fleet stores of a node's cordons in its scheduler.
+fn record_of(
+    node: &Node,
+    seen: &SchedulerNode,
+    is_out: bool,
+    waits_for: String,
+) -> SchedulerNodeRecord {
+    let (ours, others) = (seen.cordoned_by_us.is_some(), seen.cordoned_by_others.as_deref());
+    let manual = others.filter(|_| !seen.is_cordoned_automatically).or(seen.maintenance.as_deref());
+    let reason = manual.or(others).unwrap_or_default();
+    let is_requested = ours && seen.has_request && reason.is_empty();
+    SchedulerNodeRecord {
         node_id: node.id.as_str().to_owned(),
-        reason: format!("an operator{other} resumed the node in {scheduler}"),
-        ..UncordonNode::default()
-    })
+        cordoned_by_us: ours && is_out,
+        cordoned_by_others: if is_requested { REQUEST } else { reason }.to_owned(),
+        waits_for,
+        is_automatic: is_requested || (seen.is_cordoned_automatically && manual.is_none()),
+        ..SchedulerNodeRecord::default()
+    }
+}
+
+/// Returns the reason of a cordon that is written again, with what ends it.
+fn with_advice(node: &Node) -> String {
+    let uncordon = shell_command("uncordon", node.id.as_str());
+    let advice = match node.operator_hold() {
+        _ if node.health.latched => {
+            format!("only a repair or `{uncordon} --clear-faults` ends this")
+        }
+        Some(_) => format!("only `{uncordon}` ends this"),
+        None => {
+            format!("`{}` says what ends this", shell_command("explain node", node.id.as_str()))
+        }
+    };
+    format!("{}{SET_AGAIN}{advice})", node.reason())
 }
 
 /// Returns whether `node` may become a spare when its join is recorded. A job could start on it if

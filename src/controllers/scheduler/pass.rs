@@ -25,8 +25,12 @@ use super::{
     demand::PoolMemories,
     device_plugins::DevicePlugins,
     evictions::{Evicted, Orders, Planner},
+    failures,
+    forgotten::Forgotten,
     gpu_clients,
-    job_notices::{self, JobNotices},
+    job_moves::JobMoves,
+    job_notices::{self, JobNotices, Notice},
+    kept_nodes::Candidate,
     matching,
     node_events::NodeEvents,
     node_marks,
@@ -34,7 +38,7 @@ use super::{
     own_replicas::Hosted,
     readiness::{Joined, Observed},
     removals::Removals,
-    restarts::{self, Candidate},
+    restarts::{Restarts, Round},
     schedulers::Schedulers,
     vacated::Vacated,
     view::SchedulerView,
@@ -42,6 +46,7 @@ use super::{
 use crate::{
     notify::notifiers::schedulers,
     operation::drain::drains::{accept, conclude},
+    periods::BUSY_PERIOD,
 };
 
 /// The interval between attempts to create a scheduler's client.
@@ -61,20 +66,23 @@ pub(super) struct Memory {
     unknown: BTreeMap<String, Instant>,
     /// Since when each lost node has not responded to the scheduler, by node ID.
     unresponsive_since_ms: BTreeMap<String, u64>,
-    /// The names of the scheduler nodes that had Navarch's cordon in the last poll.
-    cordoned: BTreeSet<String>,
     /// What the scheduler was asked to evict, by node ID.
     evicted: BTreeMap<String, Evicted>,
     /// The replicas of this group in the last poll, by the ID of their node.
     replicas: BTreeMap<String, Hosted>,
+    moves: JobMoves,
     notices: JobNotices,
+    restarts: Restarts,
     events: NodeEvents,
     removals: Removals,
     vacated: Vacated,
+    forgotten: Forgotten,
     /// The proposals that remove the nodes that the current poll found to be gone.
     removed: Vec<Kind>,
     /// The index of the latest fleet event at the time of the last poll.
     pub(super) event_index: u64,
+    /// When the last poll began, in milliseconds.
+    pub(super) polled_ms: u64,
     pub(super) poll_interval: Duration,
     not_ready: Observed,
     joined: Joined,
@@ -99,11 +107,11 @@ impl Pass {
         let polled = self.poll().await;
         let fleet = self.leader.view().fleet;
         self.memory.pools.forget_changed(&fleet, self.memory.event_index);
-        self.memory.event_index = fleet.last_event_index();
+        (self.memory.event_index, self.memory.polled_ms) = (fleet.last_event_index(), at_ms);
         self.memory.poll_interval =
             self.scheduler.as_ref().map_or(RETRY_INTERVAL, |one| one.poll_interval());
         let view =
-            polled.map(|(scheduler, snapshot)| self.assess(&fleet, &*scheduler, snapshot, at_ms));
+            polled.map(|(scheduler, snapshot)| self.assess(&fleet, &scheduler, snapshot, at_ms));
         if let Err(why) = &view {
             report.fail(why.clone());
             self.memory.not_ready.clear();
@@ -112,8 +120,8 @@ impl Pass {
         if fleet.adoption().is_some() {
             let steps = view.map_or_default(|view| observations(&fleet, &view));
             let _ = self.leader.apply_steps(steps, &mut report).await;
-            let Memory { event_index, poll_interval, .. } = self.memory;
-            return (report, Memory { event_index, poll_interval, ..Memory::default() });
+            let Memory { event_index, polled_ms, poll_interval, .. } = self.memory;
+            return (report, Memory { event_index, polled_ms, poll_interval, ..Memory::default() });
         }
         self.schedulers.record_poll(
             &self.spec,
@@ -168,8 +176,7 @@ impl Pass {
         }
         let Ok(nodes) = scheduler.nodes_only().await else { return };
         let snapshot = Snapshot { nodes, ..Snapshot::default() };
-        let view =
-            matching::view(fleet, &self.spec, scheduler.name(), snapshot, &self.memory.cordoned);
+        let view = matching::view(fleet, &self.spec, scheduler.name(), snapshot);
         for node in fleet.inactive_nodes().filter(|node| lacks_cordon(node)) {
             let Some(seen) = view.node(node.id.as_str()) else { continue };
             let call = plan(fleet, node, seen, &view, None)
@@ -197,15 +204,13 @@ impl Pass {
     fn assess(
         &mut self,
         fleet: &FleetState,
-        scheduler: &dyn Scheduler,
+        scheduler: &Arc<dyn Scheduler>,
         snapshot: Snapshot,
         at_ms: u64,
     ) -> Arc<SchedulerView> {
-        let view =
-            matching::view(fleet, &self.spec, scheduler.name(), snapshot, &self.memory.cordoned);
-        let cordoned = view.snapshot.nodes.iter().filter(|seen| seen.cordoned_by_us.is_some());
-        self.memory.cordoned = cordoned.map(|seen| seen.name.clone()).collect();
-        let mut view = SchedulerView { at_ms, evicted: self.memory.evicted.clone(), ..view };
+        let view = matching::view(fleet, &self.spec, scheduler.name(), snapshot);
+        let (client, evicted) = (Some(Arc::downgrade(scheduler)), self.memory.evicted.clone());
+        let mut view = SchedulerView { client, at_ms, evicted, ..view };
         self.memory.removed =
             self.memory.removals.assess(fleet, &self.spec, &self.schedulers.liveness, &mut view);
         let witnesses = self.schedulers.liveness.witnesses();
@@ -223,17 +228,18 @@ impl Pass {
         view.note_joined(fleet, &self.memory.joined);
         self.memory.joined.clone_from(&view.joined);
         view.assess_readiness(fleet, &self.spec, &mut self.memory.not_ready);
+        view.note_occupied(fleet, &self.schedulers);
         view.demands =
             self.memory.pools.assess(fleet, &self.spec, &view, scheduler.placement_time());
         let view = Arc::new(view);
-        self.memory.notices.compare(&view);
+        self.memory.moves.compare(&view);
         view
     }
 
     /// Plans each listed node. What happens to a job is recorded before it happens.
     async fn plan<'a>(
         &mut self,
-        fleet: &FleetState,
+        fleet: &'a FleetState,
         view: &'a SchedulerView,
         scheduler: &dyn Scheduler,
         report: &mut Report,
@@ -265,7 +271,8 @@ impl Pass {
                 });
             let evicted = if orders.has_deadline { evicted } else { Evicted::default() };
             let mut plan = plan(fleet, node, seen, view, draining);
-            notices.extend(self.memory.notices.of_node(
+            notices.extend(job_notices::of_node(
+                &self.memory.moves,
                 node,
                 seen,
                 &orders,
@@ -281,17 +288,38 @@ impl Pass {
             let protects = node_marks::protects(fleet, node, seen);
             tasks.push(Task { seen, protects, plan, orders, evicted });
         }
-        self.memory.notices.send(&self.leader, scheduler, notices, report).await;
+        self.serve_jobs(&mut planner, &mut tasks, notices, scheduler, report).await;
+        tasks
+    }
+
+    /// Sends the notices, helps the jobs that failures have hit to run again, and delays the uncordon of
+    /// their spares.
+    async fn serve_jobs<'a>(
+        &mut self,
+        planner: &mut Planner<'a>,
+        tasks: &mut [Task<'a>],
+        mut notices: Vec<Notice>,
+        scheduler: &dyn Scheduler,
+        report: &mut Report,
+    ) {
+        let (fleet, leader, spec) = (planner.fleet, &self.leader, &self.spec);
         let released = tasks.iter().filter(|task| task.plan.call == Some(Call::Release));
         let released = released.filter_map(|task| {
             Some(Candidate { node: fleet.node(&task.plan.record.node_id)?, seen: task.seen })
         });
-        let kept =
-            restarts::keep(&self.leader, &planner, scheduler, released.collect(), report).await;
+        let released = released.collect();
+        let hits = failures::find(planner, &self.memory.moves, &self.schedulers.liveness);
+        notices.extend(job_notices::of_lost_machines(&hits));
+        self.memory.notices.send(leader, scheduler, notices, report).await;
+        let mut round = Round { leader, scheduler, spec, planner, report };
+        dead_machines::end_jobs_of_gone(&mut round, &hits).await;
+        let kept = self.memory.restarts.follow(round, &hits, released).await;
         for task in tasks.iter_mut().filter(|task| kept.contains(&task.seen.name)) {
             task.plan.call.take_if(|call| *call == Call::Release);
         }
-        tasks
+        if self.memory.restarts.is_urgent(leader.now_ms()) {
+            self.memory.poll_interval = self.memory.poll_interval.min(BUSY_PERIOD);
+        }
     }
 
     async fn follow(
@@ -351,6 +379,7 @@ impl Pass {
             let fleet = self.leader.view().fleet;
             dead_machines::update(&self.leader, &self.schedulers, view, scheduler, report).await;
             node_marks::update(&fleet, view, scheduler, report).await;
+            self.memory.forgotten.unmark(&fleet, view, scheduler, report).await;
             self.memory.events.send(&fleet, view, scheduler, report).await;
         }
     }
@@ -486,7 +515,8 @@ async fn call_scheduler(
 }
 
 /// Returns the records of what the scheduler shows, for adopt mode, in which nothing is changed there.
-/// Whether Navarch has cordoned a node stays as it is, so that a resume is noticed afterward.
+/// Whether Navarch has cordoned a node stays as it is, so that a node that has returned to
+/// service since the snapshot is not cordoned before its agent has reported.
 fn observations(fleet: &FleetState, view: &SchedulerView) -> Vec<Kind> {
     let record = |id: &String| {
         let node = fleet.node(id)?;

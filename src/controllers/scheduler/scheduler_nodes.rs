@@ -76,7 +76,10 @@ impl SchedulerNodes {
             let lane = lane(spec);
             let has_changes = self.memories.get(&lane).is_some_and(|memory| {
                 let mut events = fleet.events_since(memory.event_index, usize::MAX);
-                events.any(|event| CHANGES.iter().any(|kind| kind.as_str() == event.kind))
+                // A provider's word that a machine is off counts only for a few seconds.
+                let off_at = self.schedulers.liveness.witnesses().last_powered_off();
+                off_at.is_some_and(|at| at.as_ms() > memory.polled_ms)
+                    || events.any(|event| CHANGES.iter().any(|kind| kind.as_str() == event.kind))
             });
             if self.calls.is_busy(&lane) || !(has_changes || self.polls.is_due(&lane, now)) {
                 continue;

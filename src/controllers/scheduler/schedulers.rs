@@ -10,6 +10,7 @@ use navarch_proto::fleet::NotifierSpec;
 use navarch_store::{leader::LeaderSession, liveness::Liveness};
 
 use super::{
+    job_finder::PolledJobs,
     testimony,
     view::{MAX_AGE_MS, PollResult, SchedulerView},
 };
@@ -22,7 +23,7 @@ pub(crate) struct Schedulers {
     pub(crate) liveness: Arc<Liveness>,
 }
 
-type Polls = Arc<Mutex<Vec<(NotifierSpec, PollResult)>>>;
+pub(super) type Polls = Arc<Mutex<Vec<(NotifierSpec, PollResult)>>>;
 
 /// The latest information from a pool's scheduler.
 #[derive(Clone, Debug)]
@@ -57,6 +58,7 @@ impl Schedulers {
             drop(all);
             testimony::of(fleet, node, scope, poll, now)
         }));
+        liveness.witnesses().set_job_finder(Arc::new(PolledJobs(Arc::clone(&polls))));
         Self { polls, liveness }
     }
 

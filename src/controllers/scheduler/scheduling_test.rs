@@ -175,20 +175,19 @@ async fn cordons_sync_to_and_from_the_scheduler_and_cordons_set_by_others_are_ne
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn resuming_node_in_scheduler_uncordons_it_in_fleet() {
+async fn cordon_that_is_gone_from_the_scheduler_is_set_again_with_what_ends_it() {
     let mut world = world(1, 0);
     world.cordon();
     world.poll().await;
     world.poll().await;
     world.slurm.change("n1", |node| node.cordoned_by_us = None);
-    world.poll().await;
-    assert_eq!(world.state("m-i1"), "active");
-    assert_eq!(world.slurm.take_calls(), ["hold n1: fan"]);
-    // An uncordon in the fleet releases the node in the scheduler, and an immediate new cordon is
-    // applied again.
-    world.cordon();
-    world.poll().await;
-    world.poll().await;
+    world.change_leader();
+    for _ in 0..3 {
+        world.poll().await;
+    }
+    assert_eq!(world.state("m-i1"), "cordoned");
+    let again = "hold n1: fan (set again; only `navarch uncordon m-i1` ends this)";
+    assert_eq!(world.slurm.take_calls(), ["hold n1: fan", again]);
     world.fleet.accept(Kind::UncordonNode(UncordonNode {
         node_id: "m-i1".to_owned(),
         ..UncordonNode::default()
@@ -196,20 +195,27 @@ async fn resuming_node_in_scheduler_uncordons_it_in_fleet() {
     world.poll().await;
     world.cordon();
     world.poll().await;
-    assert_eq!(world.slurm.take_calls(), ["hold n1: fan", "release n1", "hold n1: fan"]);
-    assert_eq!(world.state("m-i1"), "cordoned");
+    assert_eq!(world.slurm.take_calls(), ["release n1", "hold n1: fan"]);
 }
 
 #[tokio::test(flavor = "current_thread")]
-async fn cordoned_node_that_registers_with_the_scheduler_again_is_cordoned_there_again() {
+async fn reason_that_a_resume_has_left_is_removed() {
+    let mut world = world(1, 0);
+    world.slurm.change("n1", |node| node.has_stale_mark = true);
+    world.poll().await;
+    assert_eq!(world.slurm.take_calls()[..1], ["release n1"]);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn drain_that_waits_for_a_requested_reboot_is_shown_after_the_uncordon() {
     let mut world = world(1, 0);
     world.cordon();
     world.poll().await;
+    world.slurm.change("n1", |node| node.has_request = true);
     world.poll().await;
-    world.slurm.change("n1", |node| (node.cordoned_by_us, node.was_never_cordoned) = (None, true));
-    world.poll().await;
-    assert_eq!(world.state("m-i1"), "cordoned");
-    assert_eq!(world.slurm.take_calls(), ["hold n1: fan", "hold n1: fan"]);
+    let node_id = "m-i1".to_owned();
+    world.fleet.accept(Kind::UncordonNode(UncordonNode { node_id, ..UncordonNode::default() }));
+    assert!(world.scheduler_status("m-i1").0.contains("reboot"));
 }
 
 #[tokio::test(flavor = "current_thread")]

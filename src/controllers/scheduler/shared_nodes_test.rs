@@ -18,14 +18,13 @@ use super::{dead_machines::StrandedPods, scheduler_nodes::SchedulerNodes};
 use crate::{
     alert::{alerts::Alerts, sources::ProblemSource as _},
     operation::{power::Power, waits::Waits},
-    pool::spares::Spares,
     testing::{
         fixture::{Fixture, HOUR, NODE, xid},
         scheduler::ScriptedScheduler,
     },
 };
 
-const NO_CALLS: [&str; 0] = [];
+pub(super) const NO_CALLS: [&str; 0] = [];
 
 pub(super) struct Cluster {
     pub(super) fleet: Fixture,
@@ -383,42 +382,6 @@ async fn refusal_of_one_gpus_reset_does_not_skip_the_reset_of_all_gpus() {
     }
     assert_eq!(cluster.evictions_within(3_750).await, ["evict working"]);
     assert_eq!(cluster.fleet.progress(NODE), "fault reset-gpu running");
-}
-
-/// Lowers the target so that one node becomes a spare, and returns that node's name.
-async fn reserve_spare(cluster: &mut Cluster) -> String {
-    let spares =
-        Spares::new(Arc::clone(&cluster.fleet.world.liveness), cluster.fleet.schedulers.clone());
-    cluster.fleet.controllers.push(Box::new(spares));
-    cluster.fleet.scale(4);
-    let hold = cluster.calls_within(20, "hold").await.remove(0);
-    hold["hold ".len().."hold n5".len()].to_owned()
-}
-
-#[tokio::test(flavor = "current_thread")]
-async fn spare_is_kept_until_the_dead_job_has_left() {
-    let training = || Work { can_use_spare: true, ..job("training", &[0, 1]) };
-    let mut cluster = Cluster::new(vec![training()], &[], |pool| pool.spares = 1).await;
-    cluster.scheduler.change("n2", |node| node.work = vec![training()]);
-    let spare = reserve_spare(&mut cluster).await;
-    cluster.fleet.event(NODE, fault(79, "reboot", "")).await;
-    let calls = cluster.calls_within(25, "").await;
-    assert!(calls.contains(&format!("keep n2,{spare} for training")), "{calls:?}");
-    assert!(!calls.contains(&format!("release {spare}")), "{calls:?}");
-    assert_eq!(cluster.calls_within(20, "release").await, [format!("release {spare}")]);
-}
-
-#[tokio::test(flavor = "current_thread")]
-async fn spare_is_kept_for_the_job_of_a_node_that_its_scheduler_misses_first() {
-    let training = Work { can_use_spare: true, ..job("training", &[0, 1]) };
-    let mut cluster = Cluster::new(vec![training], &[], |pool| pool.spares = 1).await;
-    let spare = reserve_spare(&mut cluster).await;
-    cluster.scheduler.change("n1", |node| {
-        (node.is_responding, node.not_ready) = (false, Some("NOT_RESPONDING".to_owned()))
-    });
-    let calls = cluster.calls_within(60, "").await;
-    assert!(calls.contains(&format!("keep {spare} for training")), "{calls:?}");
-    assert!(!calls.contains(&format!("release {spare}")), "{calls:?}");
 }
 
 #[rstest]

@@ -2,7 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::Arc,
+    sync::{Arc, Weak},
 };
 
 use navarch_fleet::{FleetState, Node};
@@ -10,7 +10,7 @@ use navarch_proto::{
     api::GpuProcesses,
     fleet::{NotReady, PoolDemand},
 };
-use navarch_scheduler::{SchedulerNode, Snapshot};
+use navarch_scheduler::{Scheduler, SchedulerNode, Snapshot};
 
 use super::{evictions::Evicted, job_gpus::JobGpus, own_replicas::Hosted};
 
@@ -45,6 +45,8 @@ pub(super) enum PluginState {
 pub(crate) struct SchedulerView {
     /// The scheduler's display name.
     pub(super) name: &'static str,
+    /// The client that has polled it.
+    pub(super) client: Option<Weak<dyn Scheduler>>,
     pub(super) snapshot: Snapshot,
     /// When the poll started, in milliseconds on the replicated clock.
     pub(crate) at_ms: u64,
@@ -86,6 +88,8 @@ pub(crate) struct SchedulerView {
     pub(super) odd_taints: BTreeMap<String, String>,
     /// The GPU processes of the nodes that are out of service, by node ID.
     pub(super) processes: BTreeMap<String, GpuProcesses>,
+    /// The names of the nodes whose GPUs have work that the scheduler does not know, while jobs are waiting.
+    pub(super) occupied: BTreeSet<String>,
     /// The job demand of each pool that autoscales on scheduler demand, by pool name.
     pub(crate) demands: BTreeMap<String, PoolDemand>,
 }

@@ -17,10 +17,15 @@ const FIRST_PAUSE_MS: u64 = 10 * 60_000;
 /// How long after the last wasted round, or the pause that followed it, the count is reset.
 const MEMORY_MS: u64 = 6 * 3_600_000;
 
-/// Notes that waiting work needs new machines.
-pub(super) fn begin_round(backoffs: &mut DemandBackoffs, now_ms: u64) {
+/// Notes that waiting work needs new machines. `least_nodes` is the size of its smallest job, or 0 if
+/// that is not known.
+pub(super) fn begin_round(backoffs: &mut DemandBackoffs, least_nodes: u32, now_ms: u64) {
     let first = WastedRounds { first_ms: now_ms, ..WastedRounds::default() };
-    backoffs.waste.get_or_insert(first).current_ms.get_or_insert(now_ms);
+    let waste = backoffs.waste.get_or_insert(first);
+    if waste.current_ms.is_none() {
+        // A pause spares smaller jobs, until machines have been wasted on them too.
+        (waste.current_ms, waste.next_nodes) = (Some(now_ms), least_nodes);
+    }
 }
 
 /// Counts the current round if it was wasted, or resets the count if a new machine has run work.
@@ -56,6 +61,8 @@ pub(super) fn observe(
     waste.current_ms = None;
     // One job that fails repeatedly must not stop the launches for all others.
     if !backoffs.jobs.values().any(|job| job.failures > 1 && job.since_ms >= round_ms) {
+        let earlier = if waste.count > 0 { waste.least_nodes } else { u32::MAX };
+        waste.least_nodes = waste.next_nodes.min(earlier);
         waste.count = waste.count.saturating_add(1);
         let pauses = waste.count.checked_sub(MAX_ROUNDS);
         let pause_ms = pauses.map_or(0, |earlier| doubled_delay_ms(FIRST_PAUSE_MS, earlier));

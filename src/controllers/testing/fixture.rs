@@ -8,10 +8,12 @@ use navarch_fleet::{
     InstanceState, LogTime, NodeCommand, Occupancy, Operation, REPAIR_LABEL, SchedulingState,
     Testimony,
 };
+use navarch_health::HealthEvaluator;
 use navarch_proto::{
     api::{
-        CommandResult, DecidingEvent, GpuInfo, GpuProcesses, HealthStatus, JobRecord, NodeMetadata,
-        NodeStatus, OperationInfo, RegisterNodeRequest,
+        CommandResult, DecidingEvent, GpuInfo, GpuProcesses, HealthCheckResult, HealthStatus,
+        JobRecord, NodeMetadata, NodeStatus, OperationInfo, RegisterNodeRequest,
+        ReportHealthRequest,
     },
     fleet::{
         AcknowledgeCommand, ApplyFleetSpec, CordonNode, DeclareLost, FinishDrain, FleetSpec,
@@ -196,6 +198,18 @@ impl Fixture {
             },
         )
         .await;
+    }
+
+    /// Sends check results as an agent does, so that the leader evaluates them.
+    pub(crate) async fn report_results(&mut self, node: &str, results: Vec<HealthCheckResult>) {
+        let report =
+            ReportHealthRequest { node_id: node.to_owned(), results, ..Default::default() };
+        let (fleet, now) = (self.world.fleet(), LogTime::from_ms(self.world.now_ms()));
+        let evaluator = HealthEvaluator::default();
+        let evaluated =
+            evaluator.evaluate_with_proposal(&fleet, fleet.node(node).unwrap(), &report, now, "");
+        let (_, verdict) = evaluated.await.unwrap();
+        self.send(node, verdict).await;
     }
 
     /// Sends a report with one event and no check results.

@@ -6,8 +6,8 @@ use async_trait::async_trait;
 use navarch_notify::NotificationTargets;
 use navarch_proto::fleet::HandOver;
 use navarch_scheduler::{
-    Ending, Eviction, FinishedWork, KeptNodes, OutOfService, OwnerRequest, Scheduler,
-    SchedulerError, SchedulerNode, Snapshot, Spared, WaitingWork, Work,
+    EndedWork, Ending, Eviction, FinishedWork, KeptNodes, OutOfService, OwnerRequest, Requeue,
+    Scheduler, SchedulerError, SchedulerNode, Snapshot, Spared, WaitingWork, Work,
 };
 
 use crate::notify::notifiers::Notifiers;
@@ -91,6 +91,20 @@ impl ScriptedScheduler {
             ..waiting[0].clone()
         };
         *waiting = sizes.iter().zip(1..).map(job).collect();
+    }
+
+    /// Changes what the next snapshots show.
+    pub(crate) fn edit(&self, change: impl FnOnce(&mut Snapshot)) {
+        change(&mut self.script().snapshot);
+    }
+
+    /// Lets the only job of a node end in the state that Slurm calls `state`.
+    pub(crate) fn end_job(&self, node: &str, state: &str, ended_ms: u64) {
+        let mut work = Work::default();
+        self.change(node, |node| work = node.work.remove(0));
+        let (nodes, has_failed) = (vec![node.to_owned()], state == "FAILED");
+        let ended = EndedWork { work, nodes, ended_ms, state: state.to_owned(), has_failed };
+        self.script().snapshot.ended.push(ended);
     }
 
     pub(crate) fn finish(&self, work: FinishedWork) {
@@ -232,6 +246,15 @@ impl Scheduler for ScriptedScheduler {
         }
     }
 
+    async fn requeue(&self, job: &Work) -> Result<Requeue, SchedulerError> {
+        self.call(format!("requeue {}", job.id))?;
+        self.edit(|snapshot| {
+            snapshot.ended.retain(|one| one.work.id != job.id);
+            snapshot.waiting.push(WaitingWork { id: job.id.clone(), ..WaitingWork::default() });
+        });
+        Ok(Requeue::Requested)
+    }
+
     async fn keep_for_jobs(
         &self,
         wanted: &[KeptNodes],
@@ -244,7 +267,9 @@ impl Scheduler for ScriptedScheduler {
 
     async fn set_out_of_service(&self, node: &str, is_off: bool) -> Result<(), SchedulerError> {
         let mark = if is_off { OutOfService::ByUs } else { OutOfService::Unmarked };
-        self.change(node, |node| node.ownership.out_of_service = Some(mark));
+        self.change(node, |node| {
+            node.ownership.out_of_service = node.ownership.out_of_service.and(Some(mark))
+        });
         self.call(format!("out of service {node}: {is_off}"))
     }
 

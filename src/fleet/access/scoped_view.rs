@@ -67,6 +67,7 @@ impl FleetState {
             journal: self.journal.clone(),
             audit: self.audit.clone(),
             jobs: self.jobs.within(scope),
+            claims: self.claims.within(scope),
             incidents: self.incidents.within(scope),
             ..Self::default()
         };

@@ -112,6 +112,9 @@ impl FleetState {
         for job in self.jobs.all() {
             items.write(Item::Job(job.clone()))?;
         }
+        for claim in self.job_claims() {
+            items.write(Item::Claim(claim.clone()))?;
+        }
         for (_, revision) in self.spec_history() {
             items.write(Item::SpecRevision(revision.clone()))?;
         }

@@ -10,6 +10,8 @@ use crate::{operation::repair_action::RepairAction, time::LogTime};
 pub const NEAR_MS: u64 = 3_900_000;
 /// How long an interruption notice lasts past its scheduled time or maintenance window: 30 minutes.
 const NOTICE_GRACE_MS: u64 = 1_800_000;
+/// How long the hold for a hot GPU outlasts its last event: 10 minutes. Agents repeat it twice as often.
+const COOLED_AFTER_MS: u64 = 600_000;
 /// The name of the condition for intermittent wrong values in active checks.
 pub(crate) const WRONG_VALUES_RULE: &str = "wrong-values";
 
@@ -32,8 +34,8 @@ named_enum! {
     ConditionSource {
         /// A health check. The condition lasts while the check does not pass.
         Check = "check",
-        /// A one-off event, such as an XID, or a notice from an agent that cannot withdraw it. A
-        /// repair or an operator clears the condition.
+        /// A one-off event, such as an XID, or a notice from an agent that cannot withdraw it. See
+        /// `health::ending` for what ends it.
         Event = "event",
         /// The cloud. The condition lasts until the notice is withdrawn or has expired.
         Notice = "notice",
@@ -67,7 +69,7 @@ pub struct Condition {
     pub window_end: Option<LogTime>,
     /// The time of the first report.
     pub first_seen: LogTime,
-    /// When the condition was last reported. Not updated for the classes `Advisory` and `Hold`.
+    /// When the condition was last reported. Not updated for an advisory, or a hold other than heat.
     pub last_seen: LogTime,
     /// How many times the condition has been reported.
     pub count: u32,
@@ -79,6 +81,8 @@ pub struct Condition {
     pub in_maintenance: bool,
     /// The hardware component that the health check reported as affected, if any.
     pub component: Arc<str>,
+    /// The network card whose counter has risen, as `SLOT=GUID`. Empty for all other conditions.
+    pub card: Arc<str>,
     /// The repair that the health check suggests. If set, a persistent failure counts as a fault.
     pub repair: Option<RepairAction>,
 }
@@ -106,6 +110,7 @@ impl Condition {
             tried: None,
             in_maintenance: false,
             component: Arc::default(),
+            card: Arc::default(),
             repair: None,
         }
     }
@@ -120,7 +125,7 @@ impl Condition {
             // Events are compared without their source, because the same cloud notice arrives first
             // as a health event and later in the agent's list of all notices.
             let source = one.event.is_none().then_some(one.source);
-            (source, &one.rule, &one.component, one.is_reboot, event)
+            (source, &one.rule, &one.component, &one.card, one.is_reboot, event)
         }
         key(self) == key(other)
     }
@@ -149,6 +154,16 @@ impl Condition {
             && *self.rule == *WRONG_VALUES_RULE
     }
 
+    /// Returns whether this is the hold for a hot GPU, which ends once the heat is no longer reported.
+    pub fn is_heat(&self) -> bool {
+        self.class == ConditionClass::Hold && self.event.is_some()
+    }
+
+    /// Returns whether the fault is from before its agent's first start, and so ends no job.
+    pub fn is_earlier(&self) -> bool {
+        self.event.as_ref().is_some_and(|event| event.is_earlier)
+    }
+
     /// Returns the least disruptive repair that is expected to clear a fault, if one is known. A
     /// failed check, such as a missing GPU, implies a reboot.
     pub fn action(&self) -> Option<RepairAction> {
@@ -158,6 +173,16 @@ impl Condition {
             _ if self.source == ConditionSource::Scheduler => Some(RepairAction::Replace),
             Some(event) => RepairAction::named(&event.action),
             None => self.repair.or(Some(RepairAction::Reboot)),
+        }
+    }
+
+    /// Returns whether a repair counts as an attempt to fix the fault.
+    pub(crate) fn is_meant_by(&self, action: RepairAction, is_requested: bool) -> bool {
+        match self.action() {
+            _ if self.class != ConditionClass::Fault => false,
+            _ if action == RepairAction::RepairHost => true,
+            Some(wanted) => wanted <= action,
+            None => is_requested,
         }
     }
 
@@ -190,8 +215,11 @@ impl Condition {
         Some(at.max(end).plus_ms(NOTICE_GRACE_MS))
     }
 
-    /// Returns whether the condition is an interruption notice whose time is over.
+    /// Returns whether the condition is an interruption notice or a hold for heat whose time is over.
     pub fn is_expired(&self, now: LogTime) -> bool {
+        if self.is_heat() {
+            return self.last_seen.plus_ms(COOLED_AFTER_MS) <= now;
+        }
         // A termination notice stays active while it is reported, because the cloud may act late.
         let is_reported = !self.is_reboot && now < self.last_seen.plus_ms(NOTICE_GRACE_MS);
         !is_reported && self.over_at().is_some_and(|at| at <= now)

@@ -3,6 +3,7 @@
 pub(crate) mod apply;
 pub(crate) mod codec;
 pub(crate) mod condition;
+pub(crate) mod ending;
 pub(crate) mod gpu_driver;
 pub(crate) mod gpu_record;
 pub(crate) mod gpu_record_table;

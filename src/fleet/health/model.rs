@@ -116,6 +116,7 @@ pub(crate) fn kept_event(event: &DecidingEvent, now: LogTime) -> DecidingEvent {
         action: truncated(&event.action, MAX_ID_BYTES).to_owned(),
         requested_by: truncated(&event.requested_by, MAX_ID_BYTES).to_owned(),
         leaves_at: event.leaves_at,
+        is_earlier: event.is_earlier,
     }
 }
 

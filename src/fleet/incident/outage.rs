@@ -76,7 +76,9 @@ fn class_of(condition: &Condition, is_maintained: bool) -> IncidentClass {
         _ if origin == Origin::Software => IncidentClass::Software,
         _ if origin == Origin::Hardware => IncidentClass::Hardware,
         _ if APPLICATION_XIDS.contains(&xid(condition)) => IncidentClass::Application,
-        _ if condition.may_be_fault() || condition.is_wrong_values() => IncidentClass::Hardware,
+        _ if condition.may_be_fault() || condition.is_wrong_values() || condition.is_heat() => {
+            IncidentClass::Hardware
+        }
         _ => IncidentClass::Software,
     }
 }

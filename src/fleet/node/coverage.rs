@@ -88,7 +88,7 @@ impl Node {
     }
 
     /// Returns the number of the machine's GPUs, including those that its agent cannot read.
-    pub(crate) fn installed_gpus(&self) -> u32 {
+    pub fn installed_gpus(&self) -> u32 {
         let unread = self.label(UNREAD_GPUS_LABEL).and_then(|count| count.parse::<u8>().ok());
         self.gpu_count.saturating_add(unread.map_or(0, u32::from))
     }

@@ -7,6 +7,8 @@ use navarch_proto::{
 };
 use prost::{DecodeError, Message as _};
 
+use crate::replay::feature::Feature;
+
 /// Encodes an inventory, storing the fields common to all GPUs once.
 pub(crate) fn pack(mut inventory: NodeInventory) -> Vec<u8> {
     if let [first, others @ ..] = inventory.gpus.as_mut_slice()
@@ -55,9 +57,33 @@ pub(crate) fn unpack(packed: &[u8]) -> Result<NodeInventory, DecodeError> {
     Ok(inventory)
 }
 
+/// Returns the UUIDs of the `earlier` GPUs that have made way for new ones: another GPU has the slot, or
+/// all GPUs are new. A GPU that is only missing has not been exchanged.
+pub(crate) fn exchanged(earlier: &NodeInventory, now: &NodeInventory) -> Vec<String> {
+    let old: Vec<_> = earlier.gpus.iter().chain(&earlier.missing).collect();
+    let is_same = |one: &GpuInfo, other: &GpuInfo| {
+        one.uuid == other.uuid
+            || (!one.serial_number.is_empty() && one.serial_number == other.serial_number)
+    };
+    let is_new = |gpu: &&GpuInfo| !gpu.uuid.is_empty() && old.iter().all(|one| !is_same(one, gpu));
+    let new: Vec<_> = now.gpus.iter().filter(is_new).collect();
+    let has_slot = |gpu: &GpuInfo, one: &GpuInfo| match &*gpu.pci_bus_id {
+        // Indexes shift when a GPU is missing.
+        "" => one.index == gpu.index && now.gpus.len() >= old.len(),
+        address => one.pci_bus_id == address,
+    };
+    let is_exchanged = |gpu: &&&GpuInfo| {
+        !gpu.uuid.is_empty()
+            && now.gpus.iter().all(|one| !is_same(one, gpu))
+            && (new.len() >= old.len() || new.iter().any(|one| has_slot(gpu, one)))
+    };
+    old.iter().filter(is_exchanged).map(|gpu| gpu.uuid.clone()).collect()
+}
+
 /// Keeps the identities that an `earlier` registration reported, because a broken GPU no longer
 /// answers. Below feature level 3, no GPU has an identity, so nothing changes.
-pub(crate) fn keep_identities(inventory: &mut NodeInventory, earlier: NodeInventory) {
+pub(crate) fn keep_identities(inventory: &mut NodeInventory, earlier: NodeInventory, level: u32) {
+    let gone = Feature::Parts.is_in(level).then(|| exchanged(&earlier, inventory));
     let slots = earlier.gpus.len() + earlier.missing.len();
     for old in earlier.gpus.into_iter().chain(earlier.missing).filter(|gpu| !gpu.uuid.is_empty()) {
         if let Some(gpu) = inventory.gpus.iter_mut().find(|gpu| gpu.uuid == old.uuid) {
@@ -74,7 +100,11 @@ pub(crate) fn keep_identities(inventory: &mut NodeInventory, earlier: NodeInvent
         }
         let is_exchanged = !old.pci_bus_id.is_empty()
             && inventory.gpus.iter().any(|gpu| gpu.pci_bus_id == old.pci_bus_id);
-        if !is_exchanged && !old.serial_number.is_empty() {
+        let is_missing = match &gone {
+            Some(gone) => !gone.contains(&old.uuid),
+            None => !is_exchanged && !old.serial_number.is_empty(),
+        };
+        if is_missing {
             inventory.missing.push(old);
         }
     }
@@ -162,12 +192,34 @@ mod tests {
             (vec![gpu(0, "H100", 1), other], "S0,", ""),
         ] {
             let mut inventory = NodeInventory { gpus, ..Default::default() };
-            keep_identities(&mut inventory, stored);
+            keep_identities(&mut inventory, stored, Feature::Parts.level());
             stored = unpack(&pack(inventory)).unwrap();
             let serials = |gpus: &[GpuInfo]| {
                 gpus.iter().map(|gpu| gpu.serial_number.as_str()).collect::<Vec<_>>().join(",")
             };
             assert_eq!([serials(&stored.gpus), serials(&stored.missing)], [listed, missing]);
+        }
+    }
+
+    #[test]
+    fn exchange_needs_a_new_identity_in_the_slot_or_a_whole_new_machine() {
+        let at = |slot, name: &str| GpuInfo { uuid: name.to_owned(), ..gpu(slot, "H100", 1) };
+        let serial = |gpu| GpuInfo { serial_number: "S".to_owned(), ..gpu };
+        let earlier =
+            NodeInventory { gpus: vec![serial(at(0, "a")), at(1, "b")], ..Default::default() };
+        for (gpus, gone) in [
+            (vec![at(0, "c"), at(1, "b")], "a"),
+            (vec![at(0, "c")], "a"),
+            (vec![at(7, "c"), at(8, "d")], "a,b"),
+            (vec![at(1, "b")], ""),
+            (vec![at(0, "b")], ""),
+            (vec![at(0, "b"), at(1, "a")], ""),
+            (vec![at(1, "b"), at(7, "c")], ""),
+            (vec![serial(at(0, "c")), at(1, "b")], ""),
+            (vec![at(0, ""), at(1, "")], ""),
+        ] {
+            let now = NodeInventory { gpus, ..Default::default() };
+            assert_eq!(exchanged(&earlier, &now).join(","), gone, "{now:?}");
         }
     }
 

@@ -1,5 +1,6 @@
 use std::sync::Arc;
 
+use super::model::Node;
 use crate::{limits::RETAIN_REQUESTS_MS, time::LogTime};
 
 /// Maximum request ids of one kind per node. The oldest are evicted first. An agent registers a few
@@ -47,6 +48,14 @@ impl RecentRequestIds {
         let mut all: Vec<_> = all.collect();
         all.drain(..all.len().saturating_sub(LIMIT));
         Self::restored(all)
+    }
+}
+
+impl Node {
+    /// Returns how often the node has registered again in the last five minutes.
+    #[doc(hidden)]
+    pub fn recent_registrations(&self, now: LogTime) -> usize {
+        self.earlier_requests.iter().filter(|earlier| is_kept(earlier, now)).count()
     }
 }
 

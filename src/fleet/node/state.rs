@@ -31,6 +31,8 @@ Unconfirmed = "unconfirmed",
         NotReady = "not-ready",
         /// The node is ready to take the place of another.
         Spare = "spare",
+        /// The node is kept for a job that has lost another, and starts no other job.
+        Kept = "kept",
         /// The node is in service, with a health warning.
         Degraded = "degraded",
         /// The node is in service.
@@ -44,9 +46,9 @@ impl NodeState {
         matches!(self, Self::Active | Self::Degraded)
     }
 
-    /// Returns whether the node exists, and is neither in service nor a ready spare.
+    /// Returns whether the node exists, and is neither in service, nor a ready spare, nor kept for a job.
     pub fn is_out_of_service(self) -> bool {
-        !self.is_in_service() && !matches!(self, Self::Spare | Self::Terminated)
+        !self.is_in_service() && !matches!(self, Self::Spare | Self::Kept | Self::Terminated)
     }
 
     /// Returns whether the node is unhealthy or unreachable.
@@ -103,7 +105,10 @@ impl FleetState {
     #[doc(hidden)]
     pub fn node_state(&self, node: &Node, is_overdue: bool) -> NodeState {
         match self.is_silent(node, is_overdue) {
-            is_silent if !node.shows_snapshot() => node.state(is_silent),
+            is_silent if !node.shows_snapshot() => match node.state(is_silent) {
+                state if state.is_in_service() && self.kept_for(node).is_some() => NodeState::Kept,
+                state => state,
+            },
             _ if node.is_lost() => NodeState::Lost,
             true => NodeState::Silent,
             false => NodeState::Unconfirmed,

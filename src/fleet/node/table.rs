@@ -150,13 +150,22 @@ impl NodeTable {
 
     /// Returns whether another node that is neither lost nor terminated reports the same GPU.
     pub(crate) fn is_gpu_shared(&self, id: &NodeId, uuid: &str) -> bool {
+        self.other_holders(id, uuid).any(|node| !node.is_lost())
+    }
+
+    /// Iterates over the other nodes that list a GPU, except for terminated ones.
+    pub(crate) fn other_holders<'a>(
+        &'a self,
+        id: &'a NodeId,
+        uuid: &'a str,
+    ) -> impl Iterator<Item = &'a Arc<Node>> {
         let nodes = self.gpu_holders.of(uuid).filter_map(|number| {
             let other = self.by_number.get(&number)?;
             self.by_id.get(other)
         });
         nodes
-            .filter(|node| node.id != *id && !node.is_gone() && !node.is_lost())
-            .any(|node| node.inventory().gpus.iter().any(|gpu| gpu.uuid == uuid))
+            .filter(move |node| node.id != *id && !node.is_gone())
+            .filter(move |node| node.inventory().gpus.iter().any(|gpu| gpu.uuid == uuid))
     }
 
     /// Starts to collect the nodes that change, for [`NodeTable::take_changes`].

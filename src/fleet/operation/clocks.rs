@@ -56,8 +56,9 @@ impl FleetState {
         self.rollout_of(operation).is_none_or(|one| one.state == RolloutState::Running)
     }
 
-    /// Returns whether any fault of the node has lasted long enough to act on.
+    /// Returns whether any fault of the node has lasted long enough to end jobs for it.
     pub fn has_confirmed_fault(&self, node: &Node, now: LogTime) -> bool {
-        !node.is_unconfirmed() && node.faults().any(|fault| self.is_confirmed(node, fault, now))
+        !node.is_unconfirmed()
+            && node.faults().any(|one| !one.is_earlier() && self.is_confirmed(node, one, now))
     }
 }

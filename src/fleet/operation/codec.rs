@@ -51,6 +51,7 @@ pub(crate) fn from_record(record: &LifecycleRecord) -> Result<Lifecycle, RecordE
             cordons: hold.cordons,
             drain: hold.drain.map(from_drain),
             owner: match (hold.operation_id, hold.rollout_id) {
+                (0, 0) if hold.is_of_lost_attempt => HoldOwner::LostAttempt,
                 (0, 0) => HoldOwner::Operator,
                 (id, 0) => HoldOwner::Operation(OperationId(id)),
                 (_, id) => HoldOwner::Rollout(RolloutId(id)),
@@ -81,6 +82,7 @@ pub(crate) fn to_hold(hold: &OperatorHold) -> OperatorHoldRecord {
         drain: hold.drain.map(to_drain),
         operation_id: if let HoldOwner::Operation(id) = hold.owner { id.0 } else { 0 },
         rollout_id: if let HoldOwner::Rollout(id) = hold.owner { id.0 } else { 0 },
+        is_of_lost_attempt: hold.owner == HoldOwner::LostAttempt,
     }
 }
 
@@ -124,6 +126,7 @@ pub(crate) fn to_condition(condition: &Condition) -> ConditionRecord {
         tried: condition.tried.map_or("", RepairAction::name).to_owned(),
         in_maintenance: condition.in_maintenance,
         component: condition.component.to_string(),
+        card: condition.card.to_string(),
         repair: condition.repair.map_or("", RepairAction::name).to_owned(),
     }
 }
@@ -146,6 +149,7 @@ pub(crate) fn from_condition(record: &ConditionRecord) -> Result<Condition, Reco
         tried: tried.map(|name| parse("repair", name, RepairAction::named)).transpose()?,
         in_maintenance: record.in_maintenance,
         component: Arc::from(&*record.component),
+        card: Arc::from(&*record.card),
         repair: RepairAction::named(&record.repair),
     })
 }

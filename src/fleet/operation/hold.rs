@@ -34,6 +34,8 @@ pub enum HoldOwner {
     Operation(OperationId),
     /// A rollout that failed on the node.
     Rollout(RolloutId),
+    /// A failed repair or rollout whose record a restore has lost.
+    LostAttempt,
 }
 
 impl OperatorHold {

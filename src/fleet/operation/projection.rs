@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use navarch_agent_protocol::driver_report::DRIVER_CLOSED;
 use navarch_proto::api::HealthStatus;
 
 use super::model::{Cause, Operation};
@@ -67,11 +68,20 @@ impl FleetState {
                 {
                     Some(reason) => (SchedulingState::Cordoned, Some(reason)),
                     None if node.awaits_preflight => (SchedulingState::Cordoned, None),
+                    None if let Some(closed) = self.closed_driver(node) => {
+                        (SchedulingState::Cordoned, Some(&closed.message))
+                    }
                     None => (SchedulingState::Active, None),
                 }
             }
         };
         Projection { scheduling_state, reason: reason.cloned(), health }
+    }
+
+    /// Returns the agent's note that it has closed the GPU driver. The operator may have unloaded that
+    /// since, so the node waits for the next check.
+    fn closed_driver<'a>(&self, node: &'a Node) -> Option<&'a Condition> {
+        node.conditions().iter().find(|one| *one.rule == *DRIVER_CLOSED && self.tracks_parts())
     }
 
     /// Merges the drains that an operator and an operation requested. The earlier deadline applies.

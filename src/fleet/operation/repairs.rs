@@ -38,6 +38,14 @@ impl FleetState {
         if is_shared { Arc::from(node.id.as_str()) } else { gpu }
     }
 
+    /// Returns the UUID of the event's GPU, or the node ID if the node has no such GPU. The index of a
+    /// missing GPU belongs to another one.
+    pub(crate) fn gpu_of(&self, node: &Node, event: Option<&DecidingEvent>) -> Arc<str> {
+        let named = event.filter(|_| self.tracks_parts()).map(|event| &*event.gpu_uuid);
+        let is_missing = |uuid: &&str| node.inventory().missing.iter().any(|one| one.uuid == *uuid);
+        named.filter(is_missing).map_or_else(|| gpu_of(node, event), Arc::from)
+    }
+
     /// Returns the most disruptive repair that the event's GPU had in the week before `since`.
     pub(crate) fn recent_repair(
         &self,
@@ -45,7 +53,9 @@ impl FleetState {
         event: Option<&DecidingEvent>,
         since: LogTime,
     ) -> Option<RepairAction> {
-        let gpu = gpu_of(node, event);
+        let gpu = self.gpu_of(node, event);
+        // A fault can return in the millisecond in which its repair has ended.
+        let since = since.plus_ms(self.tracks_parts().into());
         // While another node reports the same GPU UUID, this node's incidents are recorded under its
         // node ID instead of the UUID.
         let by_record_key =
@@ -102,7 +112,7 @@ impl Node {
     }
 }
 
-/// Returns the UUID of the event's GPU, or the node id if the node has no such GPU.
+/// Returns the UUID of the event's GPU among those that the node lists, or else the node id.
 pub(crate) fn gpu_of(node: &Node, event: Option<&DecidingEvent>) -> Arc<str> {
     let Some(event) = event else { return Arc::from(node.id.as_str()) };
     let gpus = node.inventory().gpus;

@@ -5,7 +5,6 @@ use std::fmt;
 use navarch_proto::fleet::PoolSpec;
 
 use crate::{
-    health::condition::{Condition, ConditionClass, ConditionSource},
     instance::model::Instance,
     node::model::Node,
     operation::{
@@ -157,13 +156,6 @@ impl FleetState {
             Some(one) => Err(Refusal::precondition(one.with_remedy(Mode::Cordon))),
             None => Ok(()),
         }
-    }
-
-    /// Returns whether a fault is an event of an earlier boot, in a pool that others repair.
-    pub(crate) fn is_repaired_by_others(&self, node: &Node, fault: &Condition) -> bool {
-        (fault.class, fault.source) == (ConditionClass::Fault, ConditionSource::Event)
-            && node.lifecycle().rebooted_at.is_some_and(|at| fault.last_seen < at)
-            && self.leaves_repairs_to_others(node)
     }
 
     /// Returns whether a pool's mode keeps Navarch from repairing the node.

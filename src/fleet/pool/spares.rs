@@ -91,6 +91,7 @@ impl FleetState {
                 node.nvlink_domain().and_then(|own| all.get(own)).is_some_and(|one| *one > 0)
             };
             !node.wants_attention()
+                && self.named_by(node).is_none()
                 && self.mode_of(node) > Mode::Observe
                 && !self.is_in_outage(node)
                 && (!self.needs_cover(node) || may_still_join(node))

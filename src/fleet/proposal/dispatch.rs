@@ -39,7 +39,7 @@ use crate::{
     provider,
     replay::{self, feature::Feature},
     rollout::apply::{rollout_turns, rollouts},
-    scheduler::apply::{jobs, record_job_results, record_scheduler_nodes},
+    scheduler::apply::{jobs, record_claims, record_job_results, record_scheduler_nodes},
     state::FleetState,
     topology,
 };
@@ -111,6 +111,7 @@ pub(crate) fn dispatch(
         Kind::RecordLocations(proposal) => topology::apply::apply(&proposal, state, context),
         Kind::RecordJobResults(proposal) => record_job_results::apply(&proposal, state, context),
         Kind::RecordJobs(proposal) => jobs::apply(&proposal, state, context),
+        Kind::RecordClaims(proposal) => Ok(record_claims::apply(&proposal, state, context)),
         Kind::ReopenDrain(proposal) => stale_drains::apply(&proposal, state, context),
         Kind::RecordEvidence(report) => incident::apply::evidence::record(report, state),
         Kind::AnnotateIncident(one) => incident::apply::proposals::annotate(one, state, context),

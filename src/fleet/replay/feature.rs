@@ -77,6 +77,8 @@ pub(crate) enum Feature {
     Effects,
     /// Acts on machines and their providers' listings are records, and a restored node is unconfirmed.
     Machines,
+    /// A fault belongs to its part, and ends only by the rule in `health::ending`.
+    Parts,
 }
 
 impl Feature {
@@ -118,7 +120,7 @@ impl Feature {
             | Self::JobRecords
             | Self::TypedReasons => 3,
             Self::LeaderPlans | Self::Effects => 4,
-            Self::Machines => 5,
+            Self::Machines | Self::Parts => 5,
         }
     }
 

@@ -5,6 +5,7 @@ mod convert;
 pub(crate) mod cordon_node;
 pub(crate) mod deadlines;
 pub(crate) mod drain_node;
+pub(crate) mod faults;
 pub(crate) mod feature;
 pub(crate) mod gate;
 mod health;

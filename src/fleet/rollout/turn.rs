@@ -7,7 +7,7 @@ use crate::{
     node::model::Node,
     operation::{
         hand_over::ReplaceMethod,
-        model::{Cause, OperationState, Step},
+        model::{Cause, Operation, OperationState, Step},
         need::Need,
         repair_action::RepairAction,
     },
@@ -108,8 +108,11 @@ impl FleetState {
         }
         let is_retry = self.is_held_by_rollout(node, rollout)
             && node.lifecycle().scheduler_hold_since.is_none();
+        let is_set_aside = node.scheduler.as_ref().is_some_and(|status| status.is_automatic);
+        // The owner of a lost machine may never act, or may have removed it without a word.
+        let awaits_owner = |one: &Operation| self.tracks_parts() && one.goal == Step::HandOver;
         let held = match node.operation() {
-            _ if node.is_lost() && node.operation().is_none() => "the node sends no heartbeats",
+            one if node.is_lost() && one.is_none_or(awaits_owner) => "the node sends no heartbeats",
             // A pending repair does not block the rollout's retry of a failed node, because the
             // repair is itself waiting for the node's maintenance to end.
             Some(one) if is_retry && one.cause == Cause::Fault && !self.has_begun(node, one) => "",
@@ -121,6 +124,9 @@ impl FleetState {
                 return Readiness::Occupied(format!("operation {} ({})", one.id, one.cause));
             }
             None if !is_retry && node.health.latched => "the node is unhealthy",
+            None if !is_retry && is_set_aside && self.tracks_parts() => {
+                "the scheduler or a health check has taken the node out of service"
+            }
             None => "",
         };
         match held {

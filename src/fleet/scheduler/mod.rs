@@ -2,6 +2,7 @@
 
 pub(crate) mod activity;
 pub(crate) mod apply;
+pub(crate) mod claims;
 pub(crate) mod job_table;
 pub(crate) mod model;
 pub(crate) mod occupancy;

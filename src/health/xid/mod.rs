@@ -57,6 +57,16 @@ static ENTRIES: LazyLock<BTreeMap<u32, Entry>> = LazyLock::new(|| {
     lines.filter_map(entry).collect()
 });
 
+/// Returns whether an XID's usual cause is the program that runs on the GPU. Source: NVIDIA's XID catalog.
+pub fn is_program_error(code: u32) -> bool {
+    [13, 31, 43, 69].contains(&code)
+}
+
+/// Returns what an XID means, if the catalog has it.
+pub fn xid_meaning(code: u32) -> Option<&'static str> {
+    ENTRIES.get(&code).map(|entry| entry.meaning)
+}
+
 /// Returns the values of `event.xid.action` and `event.xid.meaning`. Both are empty if the event is
 /// not an XID. An unknown XID gets the action `inspect`.
 pub(super) fn of_event(event: &HealthEvent, actions: &XidActions) -> (&'static str, &'static str) {

@@ -136,9 +136,10 @@ struct StateReason {
 }
 
 impl Instance {
-    /// Returns whether the instance is stopped or stopping, which [`MachineState`] cannot express.
+    /// Returns whether the instance is off, which [`MachineState`] cannot express. One that is
+    /// `stopping` still runs its jobs, and writes to its volumes.
     pub(super) fn is_stopped(&self) -> bool {
-        matches!(self.instance_state.name.as_str(), "stopping" | "stopped")
+        self.instance_state.name == "stopped"
     }
 
     /// Returns the ID of the reservation that a live instance runs in, or an empty string.

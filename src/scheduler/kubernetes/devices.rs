@@ -1,7 +1,7 @@
 //! Dynamic resource allocation. Source: "Dynamic Resource Allocation", Kubernetes documentation.
 //!
-//! Devices are counted by driver. Their attributes and the selectors of claims are not evaluated,
-//! so a claim may seem to fit although it does not. `IdleCheck` detects such a Pod after a launch.
+//! Devices are counted by driver, and by type if a class selects one. Other attributes and the selectors of
+//! claims are not evaluated, so a claim may seem to fit although it does not. `IdleCheck` detects such a Pod after a launch.
 
 use std::{
     collections::{HashMap, HashSet},
@@ -230,9 +230,26 @@ struct Expression {
 impl Class {
     /// Returns the driver in a selector such as `device.driver == "gpu.example.com" && ...`.
     fn driver(&self) -> Option<&str> {
+        self.required("device.driver")
+    }
+
+    /// Returns the type in a selector such as `device.attributes['gpu.nvidia.com'].type == 'mig'`. NVIDIA's
+    /// driver can publish a GPU, its parts and its passthrough device side by side (`nvlib.go`).
+    fn kind(&self) -> Option<&str> {
+        self.required("].type").filter(|_| self.driver().is_some_and(is_gpu_driver))
+    }
+
+    /// Returns the name under which the class's devices are counted, if its selector names a driver.
+    fn resource(&self) -> Option<String> {
+        let kind = self.kind().filter(|kind| *kind != "gpu").map(|kind| format!(" ({kind})"));
+        Some(format!("{DEVICES_OF}{}{}", self.driver()?, kind.unwrap_or_default()))
+    }
+
+    /// Returns the text that a selector compares `field` with.
+    fn required(&self, field: &str) -> Option<&str> {
         let expressions = self.spec.selectors.iter().map(|one| one.cel.expression.as_str());
         expressions.filter(|text| !text.contains("||")).find_map(|text| {
-            let operand = text.split_once("device.driver")?.1.trim_start().strip_prefix("==")?;
+            let operand = text.split_once(field)?.1.trim_start().strip_prefix("==")?;
             operand.trim_start().strip_prefix(['"', '\''])?.split(['"', '\'']).next()
         })
     }
@@ -241,8 +258,7 @@ impl Class {
 /// A cluster's resource claims and devices under dynamic resource allocation.
 pub(super) struct Devices<'a> {
     claims: HashMap<(&'a str, &'a str), &'a Claim>,
-    /// The driver of each `DeviceClass`, if the class's selector names a driver.
-    drivers: HashMap<&'a str, Option<&'a str>>,
+    classes: HashMap<&'a str, &'a Class>,
     of_nodes: HashMap<&'a str, Resources>,
     /// The drivers with devices that belong to no single node.
     remote: HashSet<&'a str>,
@@ -282,17 +298,28 @@ impl<'a> Devices<'a> {
                 published.others += u32::from(!device.is_whole_gpu());
                 published.withheld += u32::from(device.is_withheld());
             }
-            let of_driver = classes.iter().filter(|class| class.driver() == Some(driver));
-            let aliases = of_driver.map(|class| class.spec.extended_resource_name.clone());
-            let names =
-                aliases.filter(|name| !name.is_empty()).chain([format!("{DEVICES_OF}{driver}")]);
-            let amounts = names.map(|name| (name, devices.len() as u64)).collect();
+            let mut amounts =
+                Resources::from([(format!("{DEVICES_OF}{driver}"), devices.len() as u64)]);
+            let mut of_driver: Vec<_> =
+                classes.iter().filter(|one| one.driver() == Some(driver)).collect();
+            // The class of whole GPUs shares its name with any class that selects all devices.
+            of_driver.sort_by_key(|class| class.kind().is_some());
+            for class in of_driver {
+                let is_selected = |device: &&Device| {
+                    let own = device.attributes.r#type.string.as_str();
+                    own.is_empty() || class.kind().is_none_or(|kind| kind == own)
+                };
+                let count = devices.iter().filter(is_selected).count() as u64;
+                let alias =
+                    Some(class.spec.extended_resource_name.clone()).filter(|name| !name.is_empty());
+                amounts.extend(alias.into_iter().chain(class.resource()).map(|name| (name, count)));
+            }
             add(of_nodes.entry(node_name.as_str()).or_default(), &amounts);
         }
         let key = |claim: &'a Claim| (&*claim.metadata.namespace, &*claim.metadata.name);
         Self {
             claims: claims.iter().map(|claim| (key(claim), &**claim)).collect(),
-            drivers: classes.iter().map(|class| (&*class.metadata.name, class.driver())).collect(),
+            classes: classes.iter().map(|class| (&*class.metadata.name, &**class)).collect(),
             of_nodes,
             remote,
             gpus,
@@ -379,16 +406,50 @@ impl<'a> Devices<'a> {
             ));
         }
         claimed.classes.push((class.clone(), takes_all));
-        let driver = self.drivers.get(class.as_str());
-        match driver.ok_or_else(|| format!("device class {class}, which does not exist"))? {
-            Some(driver) if self.remote.contains(driver) => {}
-            Some(driver) => {
-                let amount = Resources::from([(format!("{DEVICES_OF}{driver}"), (*count).max(1))]);
+        let known = self.classes.get(class.as_str());
+        let known = known.ok_or_else(|| format!("device class {class}, which does not exist"))?;
+        match known.resource() {
+            _ if known.driver().is_some_and(|driver| self.remote.contains(driver)) => {}
+            Some(name) => {
+                let amount = Resources::from([(name, (*count).max(1))]);
                 add(&mut claimed.resources, &amount);
                 claimed.is_exclusive |= allocation_mode == "All";
             }
             None => claimed.is_exclusive = true,
         }
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn parts_of_gpus_and_passthrough_devices_are_not_counted_as_whole_gpus() {
+        let class = |kind: &str| {
+            let expression = format!(
+                "device.driver == 'gpu.nvidia.com' && device.attributes['gpu.nvidia.com'].type == '{kind}'"
+            );
+            let spec = json!({ "selectors": [{ "cel": { "expression": expression } }] });
+            Arc::new(
+                serde_json::from_value(json!({ "metadata": { "name": kind }, "spec": spec }))
+                    .unwrap(),
+            )
+        };
+        let devices = ["gpu", "gpu", "mig", "mig", "mig", "vfio", "vfio"]
+            .map(|kind| json!({ "name": kind, "attributes": { "type": { "string": kind } } }));
+        let spec = json!({ "driver": "gpu.nvidia.com", "nodeName": "n", "devices": devices });
+        let slices = [Arc::new(serde_json::from_value(json!({ "spec": spec })).unwrap())];
+        let classes = ["mig", "gpu"].map(class);
+        let all = Devices::new(&[], &slices, &classes);
+        let counts: Vec<_> =
+            all.of_node("n").unwrap().iter().map(|(name, count)| (&**name, *count)).collect();
+        assert_eq!(
+            counts,
+            [("devices of gpu.nvidia.com", 2), ("devices of gpu.nvidia.com (mig)", 3)]
+        );
     }
 }

@@ -7,7 +7,7 @@ use super::{
     gang,
     pod::{Pod, milliseconds},
 };
-use crate::{FinishedWork, SchedulerError, WorkResult};
+use crate::{EndedWork, FinishedWork, SchedulerError, Snapshot, WaitingWork, WorkResult};
 
 const TERMINATED: &str = "status.phase!=Pending,status.phase!=Running,status.phase!=Unknown";
 /// Pods of one gang or owner that fail within this time of the first failure count as one failed
@@ -23,6 +23,39 @@ pub(super) async fn list(api: &Api, after_ms: u64) -> Result<Vec<FinishedWork>, 
     Ok(jobs(pods).into_iter().filter(|work| work.ended_ms > after_ms).collect())
 }
 
+/// Finds the Pods called `NAME` or `NAMESPACE/NAME` that have terminated, or have no node yet.
+pub(super) async fn find(api: &Api, name: &str) -> Result<Snapshot, SchedulerError> {
+    let (name, mut found) = (name.trim_prefix("Pod "), Snapshot::default());
+    // Other signs could extend the selector, and no Pod's name has them.
+    if !name.bytes().all(|sign| sign.is_ascii_alphanumeric() || b"-./".contains(&sign)) {
+        return Ok(found);
+    }
+    let selector = match name.split_once('/') {
+        Some((namespace, name)) => format!("metadata.namespace={namespace},metadata.name={name}"),
+        None => format!("metadata.name={name}"),
+    };
+    for pod in api.list("pods", &selector, Some::<Pod>).await? {
+        let (work, state) = (pod.identity(), pod.status.phase.clone());
+        if ["Succeeded", "Failed"].contains(&state.as_str()) {
+            let ended_ms = ended_ms(&pod).unwrap_or(work.started_ms);
+            let nodes = Vec::from_iter(Some(pod.spec.node_name).filter(|name| !name.is_empty()));
+            found.ended.push(EndedWork { work, nodes, ended_ms, state, has_failed: false });
+        } else if pod.spec.node_name.is_empty() {
+            found.waiting.push(WaitingWork { id: work.id, ..WaitingWork::default() });
+        }
+    }
+    Ok(found)
+}
+
+/// Returns when a Pod's last container exited.
+fn ended_ms(pod: &Pod) -> Option<u64> {
+    let containers =
+        pod.status.container_statuses.iter().chain(&pod.status.init_container_statuses);
+    containers
+        .filter_map(|one| milliseconds(one.state.terminated.as_ref()?.finished_at.as_deref()?))
+        .max()
+}
+
 /// Returns a Pod's result, or `None` if the Pod did not count as work, never ran, or was stopped
 /// externally or by its memory limit. Sources: "Pod Lifecycle" and "Disruptions", Kubernetes
 /// documentation.
@@ -30,7 +63,7 @@ fn ended(pod: &Pod) -> Option<Ended> {
     let status = &pod.status;
     let containers = status.container_statuses.iter().chain(&status.init_container_statuses);
     let ends: Vec<_> = containers.filter_map(|one| one.state.terminated.as_ref()).collect();
-    let ended_ms = ends.iter().filter_map(|end| milliseconds(end.finished_at.as_deref()?)).max()?;
+    let ended_ms = ended_ms(pod)?;
     // A Pod's `status.reason`, such as `Evicted`, is set only if Kubernetes terminated the Pod.
     let was_stopped = pod.is_terminating()
         || !status.reason.is_empty()

@@ -17,6 +17,7 @@
 //! | `hold`, `evict`, `health`, `events` | updates to nodes and Pods |
 //! | `gpu_clients` | the GPU Operator's daemons, and the device plugin |
 //! | `owners` | autoscalers, the GPU Operator, and requests to replace a machine |
+//! | `slinky` | has Slinky drain the workers of a cordoned node |
 //! | `slurm_workers` | the Pods in which Slinky and Soperator run Slurm |
 //! | `taints` | the taints that no job tolerates |
 //! | `returns` | Pods that come back after their eviction |
@@ -84,6 +85,7 @@ mod queued;
 mod reader;
 mod returns;
 mod room;
+mod slinky;
 mod slurm_workers;
 mod snapshot;
 #[cfg(test)]
@@ -95,7 +97,7 @@ mod waiting;
 mod watch;
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
     sync::{
         Arc,
         atomic::{AtomicBool, Ordering},
@@ -116,6 +118,7 @@ use self::{
     kubeconfig::Settings,
     reader::{Objects, Reader},
     returns::Returns,
+    slinky::Slinky,
     taints::ToleratedTaints,
     transport::Transport,
 };
@@ -142,8 +145,7 @@ pub struct Kubernetes {
     tolerated: ToleratedTaints,
     /// The key of Navarch's taint, which depends on the Pods of the last snapshot.
     taint: Mutex<&'static str>,
-    /// The nodes that had a worker of Slinky in the last snapshot.
-    slinky_nodes: Mutex<BTreeSet<String>>,
+    slinky: Slinky,
 }
 
 /// The client and the caches for one version of the kubeconfig.
@@ -178,7 +180,7 @@ impl Kubernetes {
             returns: Returns::default(),
             tolerated: ToleratedTaints::default(),
             taint: Mutex::new(names::TAINT),
-            slinky_nodes: Mutex::default(),
+            slinky: Slinky::default(),
         })
     }
 
@@ -200,10 +202,11 @@ impl Kubernetes {
     }
 
     async fn cordon(&self, node: &str, reason: &str, protects: bool) -> Result<(), SchedulerError> {
-        let key = *self.taint.lock();
-        let is_unschedulable = self.slinky_nodes.lock().contains(node);
+        let (key, connection) = (*self.taint.lock(), self.connection()?);
+        let now_ms = self.options.clock.wall_ms();
+        let is_unschedulable = self.slinky.drain(&connection.api, node, now_ms).await;
         let cordon = Some(Cordon { reason, key, protects, is_unschedulable });
-        self.record_write(node, hold::set_taint(&self.connection()?.api, node, cordon).await)
+        self.record_write(node, hold::set_taint(&connection.api, node, cordon).await)
     }
 
     /// Records a write to `node`, so that the next snapshot reflects it.
@@ -250,11 +253,9 @@ impl Scheduler for Kubernetes {
         let taint = taints::own_key(self.options.uses_status_taint, &pods);
         *self.taint.lock() = taint;
         for one in snapshot.nodes.iter_mut().map(|node| &mut node.ownership) {
-            let lacks_part = one.needs_unschedulable && !one.is_unschedulable;
-            one.has_outdated_cordon = one.own_taint.is_some_and(|key| key != taint || lacks_part);
+            one.has_outdated_cordon = one.own_taint.is_some_and(|key| key != taint);
         }
-        let slinky = snapshot.nodes.iter().filter(|node| node.ownership.needs_unschedulable);
-        *self.slinky_nodes.lock() = slinky.map(|node| node.name.clone()).collect();
+        self.slinky.observe(&mut snapshot.nodes, pods.iter().map(|pod| &**pod), now_ms);
         Ok(snapshot)
     }
 
@@ -269,7 +270,9 @@ impl Scheduler for Kubernetes {
     }
 
     async fn release(&self, node: &str) -> Result<(), SchedulerError> {
-        self.record_write(node, hold::set_taint(&self.connection()?.api, node, None).await)
+        let connection = self.connection()?;
+        self.record_write(node, hold::set_taint(&connection.api, node, None).await)?;
+        self.record(self.slinky.release(&connection.api, node).await)
     }
 
     async fn hold_protected(&self, node: &str, reason: &str) -> Result<(), SchedulerError> {
@@ -368,6 +371,10 @@ impl Scheduler for Kubernetes {
 
     async fn finished_work(&self, after_ms: u64) -> Result<Vec<FinishedWork>, SchedulerError> {
         self.record(finished::list(&self.connection()?.api, after_ms).await)
+    }
+
+    async fn unlisted_jobs(&self, name: &str) -> Result<Snapshot, SchedulerError> {
+        self.record(finished::find(&self.connection()?.api, name).await)
     }
 
     async fn set_labels(

@@ -216,7 +216,7 @@ impl Node {
             is_responding: status.kubelet_responds(),
             // Kubelets create their Node objects, so a Node can be deleted with its machine.
             is_dynamic: true,
-            was_never_cordoned: !is_tainted && annotations.reason.is_none(),
+            has_stale_mark: !is_tainted && annotations.reason.is_some(),
             protection: annotations.protection(),
             ownership,
             mark,
@@ -318,7 +318,6 @@ impl Node {
                 .get("karpenter.sh/initialized")
                 .is_some_and(|one| one == "true"),
             is_unschedulable: spec.unschedulable,
-            needs_unschedulable: false,
             has_outdated_cordon: false,
             own_taint: OWN_TAINTS
                 .into_iter()

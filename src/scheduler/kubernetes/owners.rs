@@ -9,7 +9,6 @@ use super::{
     api::{Api, Status, refused},
     hold::{self, StoredNode},
     pod::Pod,
-    slurm_workers,
 };
 use crate::{DriverUpgrade, OwnerRequest, SchedulerError, SchedulerNode};
 
@@ -63,7 +62,6 @@ pub(super) fn add_pod(node: &mut SchedulerNode, pod: &Pod) {
     if is_driver && pod.is_daemon() && ownership.own_taint.is_some_and(|key| !pod.tolerates(key)) {
         ownership.intolerant_driver = Some(pod.id());
     }
-    ownership.needs_unschedulable |= slurm_workers::is_of_slinky(pod);
 }
 
 /// Ends the phase that lifts Navarch's taint if `pod` is the validator of the new driver, so that the

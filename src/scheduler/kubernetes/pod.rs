@@ -65,6 +65,13 @@ pub(super) struct Owner {
 pub(super) struct Annotations {
     #[serde(flatten)]
     pub gang: GangKeys,
+    /// These three are described in [`super::slinky`].
+    #[serde(rename = "nodeset.slinky.slurm.net/pod-cordon")]
+    pub slinky_cordon: String,
+    #[serde(rename = "nodeset.slinky.slurm.net/pod-cordon-requested")]
+    pub slinky_request: String,
+    #[serde(rename = "navarch.dev/cordon-requested")]
+    pub own_request: String,
     /// Set for a static Pod, which the kubelet runs from a file. Source: "Well-Known Labels,
     /// Annotations and Taints", Kubernetes documentation.
     #[serde(rename = "kubernetes.io/config.mirror")]
@@ -368,6 +375,7 @@ impl Pod {
             ends_by_ms,
             stops_by_ms: deleted_by_ms,
             stuck_at_ms: deleted_by_ms.map(|at| at.saturating_add(STUCK_AFTER_MS)),
+            can_restart: self.has_devices() && self.owner().is_some(),
             can_use_spare: self.has_devices() && self.owner().is_some(),
             crashed_ms: self.crashed_ms(now_ms).filter(|_| self.has_devices()),
             is_movable: self.role() == Role::Reschedulable && !self.is_still_protected(now_ms),
@@ -392,6 +400,12 @@ impl Pod {
             handle: format!("{namespace}/{name}"),
             attempt: uid.clone(),
             cgroup: uid.clone(),
+            started_ms: self
+                .metadata
+                .creation_timestamp
+                .as_deref()
+                .and_then(milliseconds)
+                .unwrap_or(0),
             owner: self.owner().map(|one| crate::Owner {
                 api_version: one.api_version.clone(),
                 kind: one.kind.clone(),

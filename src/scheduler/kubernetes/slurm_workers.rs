@@ -9,8 +9,7 @@ pub(super) fn is_worker(pod: &Pod) -> bool {
     pod.container_names().any(|name| name == "slurmd")
 }
 
-/// Returns whether Slinky runs the Pod. It drains the Slurm node only while the Kubernetes Node is
-/// unschedulable. Source: `syncCordon` in SlinkyProject/slurm-operator.
+/// Returns whether Slinky runs the Pod.
 pub(super) fn is_of_slinky(pod: &Pod) -> bool {
     pod.owner().is_some_and(|owner| {
         owner.kind == "NodeSet" && owner.api_version.starts_with("slinky.slurm.net/")

@@ -41,6 +41,7 @@ pub(super) fn build(
     }
     nodes.iter_mut().for_each(|node| gpu_clients::conclude(&mut node.gpu_clients, &node.labels));
     room::mark(&mut nodes, pods, devices);
+    count_job_gpus(&mut nodes, pods);
     // A Pod waits for preemption only if its nominated node still exists and responds (source:
     // kubernetes/autoscaler#3846). A member of a gang is also nominated for a free node while it
     // waits for the others.
@@ -75,7 +76,24 @@ pub(super) fn build(
     }
     let work = |(work, (count, reason))| WaitingWork { count, reason, ..work };
     let waiting = pending.into_iter().map(work).chain(queued.waiting(&gangs)).collect();
-    Snapshot { nodes, waiting, warning: None }
+    Snapshot { nodes, waiting, ..Snapshot::default() }
+}
+
+/// Gives each Pod the GPUs of its gang, whose members wait for each other, or else its own.
+fn count_job_gpus(nodes: &mut [SchedulerNode], pods: &[Arc<Pod>]) {
+    let members = pods.iter().filter_map(|pod| {
+        Some((pod.metadata.uid.as_str(), (pod.metadata.namespace.as_str(), gang::name(pod)?)))
+    });
+    let (gangs, mut sums): (HashMap<_, _>, HashMap<_, u32>) = (members.collect(), HashMap::new());
+    for work in nodes.iter().flat_map(|node| &node.work) {
+        if let Some(gang) = gangs.get(work.attempt.as_str()) {
+            let sum = sums.entry(*gang).or_default();
+            *sum = sum.saturating_add(work.gpus);
+        }
+    }
+    for work in nodes.iter_mut().flat_map(|node| &mut node.work) {
+        work.job_gpus = gangs.get(work.attempt.as_str()).map_or(work.gpus, |gang| sums[gang]);
+    }
 }
 
 fn add_pod(node: &mut SchedulerNode, pod: &Pod, devices: Option<&Devices<'_>>, now_ms: u64) {

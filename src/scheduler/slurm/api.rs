@@ -7,13 +7,13 @@ use navarch_outbound::{Reply, TransportError, Trust, client, exchange_up_to, quo
 use reqwest::{Client, Method, StatusCode, Url};
 use secrecy::ExposeSecret as _;
 use serde::{Deserialize, de::DeserializeOwned, de::IgnoredAny};
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::task;
 
-use super::{options::SlurmOptions, restarts::Statistics};
+use super::options::SlurmOptions;
 use crate::{SchedulerError, Signal};
 
-/// The supported REST API versions, which cover Slurm 23.11 to 26.05. Slurm drops each version two
+/// The supported REST API versions, which cover Slurm 23.11 to 26.11. Slurm drops each version two
 /// years after its release. Sources: "REST API Client Writing Guide" and "OpenAPI Plugin Release
 /// Notes", Slurm documentation.
 const VERSIONS: std::ops::RangeInclusive<u32> = 40..=45;
@@ -21,12 +21,19 @@ const VERSIONS: std::ops::RangeInclusive<u32> = 40..=45;
 /// 35,000 jobs.
 const ANSWER_LIMIT: usize = 256 * 1024 * 1024;
 
+const NODES: &str = "/nodes";
+/// A method of API v0.0.45 and later, which is a GET. Source: `op_handler_job_requeue` in slurmrestd.
+const REQUEUE: &str = "/job/{job_id}/requeue";
+
 // These error numbers come from `slurm/slurm_errno.h`.
 pub(super) const BUSY: i64 = 2016;
 pub(super) const NO_SUCH_NODE: i64 = 2018;
 /// The error that RESUME returns for a node that is not drained.
 pub(super) const NOT_DRAINED: i64 = 2028;
+/// The same from Slurm 25.11 on.
+pub(super) const NO_SUCH_TRANSITION: i64 = 2180;
 const NO_SUCH_JOB: i64 = 2017;
+const JOB_PENDING: i64 = 2024;
 const JOB_FINISHED: [i64; 3] = [NO_SUCH_JOB, 2021, 2084];
 const NO_TOKEN: i64 = 1007;
 const ACCESS_DENIED: [i64; 2] = [2002, 2010];
@@ -38,6 +45,8 @@ pub(super) struct Api {
     options: SlurmOptions,
     /// The negotiated API version, or 0 if it is not known yet.
     version: AtomicU32,
+    /// The newest API version that can requeue a job, or 0 if there is none.
+    requeue_version: AtomicU32,
 }
 
 #[derive(Deserialize)]
@@ -73,11 +82,6 @@ struct Problem {
 }
 
 #[derive(Deserialize)]
-struct Diagnosis {
-    statistics: Statistics,
-}
-
-#[derive(Deserialize)]
 struct Specification {
     paths: BTreeMap<String, IgnoredAny>,
 }
@@ -95,7 +99,13 @@ impl Api {
         let trust = if url.scheme() == "http" { Trust::Plaintext } else { Trust::System };
         let client = client(concat!("navarch/", env!("CARGO_PKG_VERSION")), trust)
             .map_err(SchedulerError::Refused)?;
-        Ok(Self { client, server: url, options, version: AtomicU32::new(0) })
+        Ok(Self {
+            client,
+            server: url,
+            options,
+            version: AtomicU32::new(0),
+            requeue_version: AtomicU32::new(0),
+        })
     }
 
     /// Lists all objects of `kind`, such as `nodes` or `jobs`.
@@ -115,13 +125,6 @@ impl Api {
     {
         let path = ["slurmdb", &self.version().await?, kind, ""];
         decode_list(self.send(Method::GET, &path, &[], None).await?, kind).await
-    }
-
-    /// Reads the statistics of slurmctld.
-    pub(super) async fn statistics(&self) -> Result<Statistics, SchedulerError> {
-        let path = ["slurm", &self.version().await?, "diag", ""];
-        let reply = self.send(Method::GET, &path, &[], None).await?;
-        Ok(decode::<Diagnosis>(&reply)?.statistics)
     }
 
     /// Returns the objects at `path`, or an empty list if none exist. Slurm reports a missing
@@ -167,6 +170,25 @@ impl Api {
     pub(super) async fn update_job(&self, job: &str, fields: &Value) -> Result<(), SchedulerError> {
         outcome(&self.call(Method::POST, &["job", job], Some(fields)).await?, &JOB_FINISHED)
             .map(drop)
+    }
+
+    /// Requeues a job, and returns whether slurmrestd has a method for that.
+    pub(super) async fn requeue(&self, job: &str) -> Result<bool, SchedulerError> {
+        let version = self.requeue_version.load(Ordering::Relaxed);
+        if version > 0 {
+            let path = ["slurm", &format!("v0.0.{version}"), "job", job, "requeue"];
+            outcome(&self.send(Method::GET, &path, &[], None).await?, &[JOB_PENDING])?;
+        }
+        Ok(version > 0)
+    }
+
+    pub(super) async fn submit(&self, job: &Value) -> Result<(), SchedulerError> {
+        let body = json!({ "job": job });
+        outcome(&self.call(Method::POST, &["job", "submit"], Some(&body)).await?, &[]).map(drop)
+    }
+
+    pub(super) fn options(&self) -> &SlurmOptions {
+        &self.options
     }
 
     async fn call(
@@ -222,7 +244,7 @@ impl Api {
         let specification: Specification =
             serde_json::from_slice(&reply.body).map_err(|_| not_slurmrestd())?;
         let found: Vec<u32> =
-            specification.paths.keys().filter_map(|path| version_of(path)).collect();
+            specification.paths.keys().filter_map(|path| version_of(path, NODES)).collect();
         let version = preferred(&found).ok_or_else(|| {
             let (from, to) = (VERSIONS.start(), VERSIONS.end());
             SchedulerError::Refused(format!(
@@ -231,6 +253,8 @@ impl Api {
                  Slurm or Navarch, whichever is older"
             ))
         })?;
+        let requeues = specification.paths.keys().filter_map(|path| version_of(path, REQUEUE));
+        self.requeue_version.store(requeues.max().unwrap_or(0), Ordering::Relaxed);
         self.version.store(version, Ordering::Relaxed);
         Ok(version)
     }
@@ -293,10 +317,10 @@ fn preferred(offered: &[u32]) -> Option<u32> {
     supported.max_by_key(|version| (*version != 45, *version))
 }
 
-/// Extracts the API version from a nodes path, such as 42 from `/slurm/v0.0.42/nodes/`.
-fn version_of(path: &str) -> Option<u32> {
+/// Extracts the API version from a path of `method`, such as 42 from `/slurm/v0.0.42/nodes/`.
+fn version_of(path: &str, method: &str) -> Option<u32> {
     let version = path.strip_prefix("/slurm/v0.0.")?;
-    version.trim_end_matches('/').strip_suffix("/nodes")?.parse().ok()
+    version.trim_end_matches('/').strip_suffix(method)?.parse().ok()
 }
 
 async fn decode_list<T>(reply: Reply, kind: &str) -> Result<Vec<T>, SchedulerError>
@@ -352,8 +376,6 @@ fn refused(problem: &Problem) -> SchedulerError {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::json;
-
     use super::*;
 
     #[test]
@@ -368,11 +390,11 @@ mod tests {
 
     #[test]
     fn slurm_api_version_is_parsed_from_the_node_list_url_and_other_urls_are_ignored() {
-        assert_eq!(version_of("/slurm/v0.0.42/nodes/"), Some(42));
-        assert_eq!(version_of("/slurm/v0.0.45/nodes"), Some(45));
+        assert_eq!(version_of("/slurm/v0.0.42/nodes/", NODES), Some(42));
+        assert_eq!(version_of("/slurm/v0.0.45/nodes", NODES), Some(45));
         for other in ["/slurm/v0.0.42/node/{node_name}", "/slurmdb/v0.0.42/nodes/", "/slurm/nodes"]
         {
-            assert_eq!(version_of(other), None, "{other}");
+            assert_eq!(version_of(other, NODES), None, "{other}");
         }
     }
 

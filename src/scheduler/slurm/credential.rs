@@ -17,6 +17,8 @@ pub enum SlurmCredential {
     KeyFile(PathBuf),
     /// The name of an environment variable that holds a token from `scontrol token`.
     TokenVariable(String),
+    /// The path of a file with such a token. It is read for each request, so that it can be renewed.
+    TokenFile(PathBuf),
 }
 
 impl SlurmCredential {
@@ -39,19 +41,28 @@ impl SlurmCredential {
                 Ok(sign(&key, user, now_ms / 1_000))
             }
             Self::TokenVariable(name) => {
-                let text = environment(name).unwrap_or_default();
-                // Accept the `SLURM_JWT=` prefix that `scontrol token` prints before the token.
-                let token = text.trim().trim_start_matches("SLURM_JWT=");
-                if token.is_empty() {
-                    return Err(format!(
+                given(&environment(name).unwrap_or_default()).ok_or_else(|| {
+                    format!(
                         "the environment variable {name} is unset or empty; set it to the output \
                          of `scontrol token`"
-                    ));
-                }
-                Ok(SecretString::from(token))
+                    )
+                })
+            }
+            Self::TokenFile(path) => {
+                let (text, path) = (FileLimit::DEFAULT.read_text(path), path.display());
+                let remedy = "write the output of `scontrol token` to it";
+                let text = text.map(Zeroizing::new);
+                given(&text.map_err(|error| format!("cannot read {path}: {error}; {remedy}"))?)
+                    .ok_or_else(|| format!("the token file {path} is empty; {remedy}"))
             }
         }
     }
+}
+
+/// Returns the token in a text, which may have the prefix that `scontrol token` prints.
+fn given(text: &str) -> Option<SecretString> {
+    let token = text.trim().trim_start_matches("SLURM_JWT=");
+    (!token.is_empty()).then(|| SecretString::from(token))
 }
 
 /// Signs an HS256 token with the user in the `sun` claim. Source: "JSON Web Tokens (JWT)
@@ -72,6 +83,18 @@ mod tests {
     use secrecy::ExposeSecret as _;
 
     use super::*;
+
+    #[test]
+    fn token_file_is_read_for_each_request() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        let credential = SlurmCredential::TokenFile(file.path().to_owned());
+        let environment: Environment = Arc::new(|_| None);
+        assert!(credential.token("root", 0, &environment).unwrap_err().contains("is empty"));
+        for token in ["first", "renewed"] {
+            std::fs::write(file.path(), format!("SLURM_JWT={token}\n")).unwrap();
+            assert_eq!(credential.token("root", 0, &environment).unwrap().expose_secret(), token);
+        }
+    }
 
     #[test]
     fn slurm_token_has_user_claim_and_valid_signature() {

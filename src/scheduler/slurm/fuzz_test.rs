@@ -30,7 +30,7 @@ fn fuzz_slurm_node_and_job_parsing_never_panics() {
         if let Ok(job) = serde_json::from_slice::<Job>(text) {
             let work = job.waits(&HashMap::from([(17, u32::MAX)]), true);
             assert!(work.count > 0 && work.nodes > 0);
-            let _ = (job.placement(), job.work(0));
+            let _ = (job.placement(), job.work(0, job.total_gpus()), job.ended());
         }
         let list = String::from_utf8_lossy(text);
         if let Ok(names) = host_list::expand(&list) {

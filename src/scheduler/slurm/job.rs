@@ -4,11 +4,11 @@ use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{Value, json};
 
 use super::{
-    host_list::count_tasks,
+    host_list::{count_tasks, expand},
     resources::{GPU, constraint, count, generic},
 };
 use crate::{
-    Gang, GpuSet, Rank, Resources, Signal, WaitingWork, Work,
+    EndedWork, Gang, GpuSet, Rank, Resources, Signal, WaitingWork, Work,
     waiting::{CPU, MEMORY, raise},
 };
 
@@ -59,9 +59,9 @@ pub(super) struct Job {
     #[serde(default)]
     pub(super) failed_node: String,
     #[serde(default)]
-    array_job_id: Number,
+    pub(super) array_job_id: Number,
     #[serde(default)]
-    array_task_id: Number,
+    pub(super) array_task_id: Number,
     /// The array's pending tasks, which share this record.
     #[serde(default)]
     array_task_string: String,
@@ -69,7 +69,10 @@ pub(super) struct Job {
     #[serde(default)]
     array_max_tasks: Number,
     #[serde(default)]
-    state_reason: String,
+    pub(super) state_reason: String,
+    /// The dependencies that are not fulfilled, such as `afterok:17(failed),singleton(unfulfilled)`.
+    #[serde(default)]
+    pub(super) dependency: String,
     #[serde(default)]
     restart_cnt: Number,
     #[serde(default)]
@@ -97,7 +100,7 @@ pub(super) struct Job {
     #[serde(default)]
     tres_alloc_str: String,
     #[serde(default)]
-    name: String,
+    pub(super) name: String,
     #[serde(default)]
     node_count: Number,
     #[serde(default)]
@@ -286,9 +289,50 @@ impl Job {
         GpuSet::Unknown
     }
 
-    /// Returns the job as work on the node at `position` in its host list.
-    pub(super) fn work(&self, position: usize) -> Work {
-        let held = self.gres_detail.get(position).and_then(|text| generic(text).remove(GPU));
+    /// Returns the job's GPUs on all nodes. Slurm lists them only until the job begins to exit, and the
+    /// request counts after that.
+    pub(super) fn total_gpus(&self) -> u32 {
+        let held: u64 = self.gres_detail.iter().filter_map(|text| generic(text).remove(GPU)).sum();
+        let gpus = if held > 0 { held } else { self.requested_gpus() };
+        u32::try_from(gpus).unwrap_or(u32::MAX)
+    }
+
+    fn requested_gpus(&self) -> u64 {
+        let (per_node, total) = self.resources();
+        let of = |resources: &Resources| resources.get(GPU).copied().unwrap_or(0);
+        of(&per_node).saturating_mul(self.allocated_nodes()).max(of(&total))
+    }
+
+    /// Returns the number of the job's nodes. `node_count` omits those that a job has left.
+    fn allocated_nodes(&self) -> u64 {
+        let mut entries = self.tres_alloc_str.split(',');
+        let allocated = entries.find_map(|entry| count(entry.strip_prefix("node=")?));
+        allocated.max(self.node_count.0).unwrap_or(1).max(1)
+    }
+
+    /// Returns the job if it has run and ended. The first component stands for a heterogeneous job.
+    pub(super) fn ended(&self) -> Option<EndedWork> {
+        let state = self.job_state.iter().find(|state| ENDED.contains(&state.as_str()))?;
+        self.first_component().is_none_or(|first| first == self.job_id).then_some(())?;
+        Some(EndedWork {
+            work: self.work(0, self.total_gpus()),
+            nodes: expand(&self.nodes).unwrap_or_default(),
+            ended_ms: self.end_time.0?.saturating_mul(1_000),
+            state: state.clone(),
+            has_failed: state == "FAILED",
+        })
+    }
+
+    /// Returns the job as work on the node at `position` in its host list. `job_gpus` is
+    /// [`Self::total_gpus`].
+    pub(super) fn work(&self, position: usize, job_gpus: u32) -> Work {
+        let held = match self.is("RUNNING") || self.is("SUSPENDED") {
+            true => self.gres_detail.get(position).and_then(|text| generic(text).remove(GPU)),
+            false => Some(u64::from(job_gpus) / self.allocated_nodes()),
+        };
+        // A requeue is counted at once, while the run that it has ended is still exiting.
+        let is_requeued = self.is("PENDING") && self.is("COMPLETING");
+        let can_restart = self.requeue && self.batch_flag;
         // The end time is ignored without a time limit, because Slurm then sets it a year ahead.
         let ends = self.time_limit.0.and(self.end_time.0);
         Work {
@@ -297,7 +341,8 @@ impl Job {
             name: self.name.clone(),
             ends_by_ms: ends.map(|at| at.saturating_mul(1_000)),
             handle: self.handle(),
-            attempt: self.restart_cnt.count().to_string(),
+            attempt: self.restart_cnt.count().saturating_sub(is_requeued.into()).to_string(),
+            job_gpus,
             gpus: held.and_then(|gpus| u32::try_from(gpus).ok()).unwrap_or(0),
             gpu_set: self.gpu_set(),
             cgroup: self.job_id.to_string(),
@@ -306,9 +351,8 @@ impl Job {
             stuck_at_ms: self.is("COMPLETING").then(|| {
                 self.end_time.0.unwrap_or(0).saturating_mul(1_000).saturating_add(KILL_WAIT_MS)
             }),
-            can_use_spare: self.requeue
-                && self.batch_flag
-                && self.is("RUNNING")
+            can_restart,
+            can_use_spare: can_restart
                 && self.resv_name.is_empty()
                 && self.required_nodes.is_empty()
                 && self.first_component().is_none(),
@@ -341,6 +385,10 @@ impl Job {
                 || self.exclusive == "NODE",
             gang: is_component.then(Gang::default),
             node_selector: constraint(&self.features),
+            named_nodes: match CAPACITY_REASONS.contains(&self.state_reason.as_str()) {
+                true => expand(&self.required_nodes).unwrap_or_default(),
+                false => Vec::new(),
+            },
             rank: Rank::new(self.priority.count().into(), self.job_id),
             is_validated: true,
             // A component of a heterogeneous job may stay pending despite idle nodes, because it

@@ -67,11 +67,11 @@ fn slurm_job_is_identified_by_its_squeue_id_and_has_no_end_time_without_a_time_l
         "array_job_id": number(5), "array_task_id": number(3), "user_name": "ann", "name": "train.sh",
         "time_limit": unlimited, "end_time": number(1_829_684_224),
     }));
-    let running = task.work(0);
+    let running = task.work(0, 0);
     assert_eq!([running.id, running.user, running.name], ["job 5_3", "ann", "train.sh"]);
-    assert_eq!(task.work(0).ends_by_ms, None);
+    assert_eq!(task.work(0, 0).ends_by_ms, None);
     let limited = job(json!({ "time_limit": number(5), "end_time": number(300) }));
-    assert_eq!(limited.work(0).ends_by_ms, Some(300_000));
+    assert_eq!(limited.work(0, 0).ends_by_ms, Some(300_000));
 }
 
 #[test]
@@ -168,7 +168,7 @@ fn signal_addresses_one_task_of_an_array_and_all_components_of_a_heterogeneous_j
         (json!({ "array_job_id": 16, "array_task_id": 0 }), "job 16_0", "17"),
         (json!({ "het_job_id": 16 }), "job 16", "16"),
     ] {
-        let work = job(fields).work(0);
+        let work = job(fields).work(0, 0);
         assert_eq!((&*work.id, &*work.handle), (id, handle));
     }
 }
@@ -207,7 +207,7 @@ fn gres_index_does_not_name_a_gpu() {
         "job_id": 7, "job_state": ["RUNNING"], "tres_alloc_str": "cpu=1", "start_time": 5,
         "gres_detail": ["gpu:h100:2(IDX:0-1)"], "step_id": { "sluid": "sEKNKTV3WPV500" },
     });
-    let work = serde_json::from_value::<Job>(job).unwrap().work(0);
+    let work = serde_json::from_value::<Job>(job).unwrap().work(0, 0);
     assert_eq!(work.cgroups().collect::<Vec<_>>(), ["7", "sEKNKTV3WPV500"]);
     assert_eq!((work.gpus, work.gpu_set, work.started_ms), (2, GpuSet::Unknown, 5_000));
 }

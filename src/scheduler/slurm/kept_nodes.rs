@@ -2,14 +2,17 @@
 //!
 //! slurmrestd cannot create a reservation before Slurm 25.05, so the spare and the job's other nodes
 //! get the state `FAIL` instead, with a reason that names the job. Once the job has been requeued, it
-//! is made eligible and put first in its queue, and the nodes are resumed in one request. A new leader
+//! is made eligible and put first in its queue, and the nodes are resumed. A new leader
 //! finds all of this in Slurm.
 //!
 //! `FAIL` keeps new jobs away as `DRAIN` does, but hides no verdict. A failed prolog or epilog changes
 //! nothing on a drained node (`_drain_node` in `node_mgr.c` of slurmctld), and neither does a failed
 //! check (`node-mark-offline` in mej/nhc). On a kept node, both set `DRAIN`, and Navarch leaves it so.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+};
 
 use serde_json::json;
 
@@ -18,12 +21,12 @@ use super::{
     job::{Job, Placement},
     node::{KEPT, Node, RELEASED, WAS_DOWN},
 };
-use crate::{KeptNodes, SchedulerError, Work};
+use crate::{KeptNodes, SchedulerError};
 
 /// How long a job is pending before it may start. Its new credential must be later, in whole seconds,
 /// than the revocation of the old one. Source: `batch_requeue_fini` in `job_mgr.c` of slurmctld.
 const SETTLE_MS: u64 = 1_500;
-/// How long a job's requeue is expected, and how long it stays first in its queue.
+/// How long a job stays first in its queue.
 const LIMIT_MS: u64 = 300_000;
 /// How long nodes are kept for a job that does not finish completing.
 const COMPLETING_MS: u64 = 600_000;
@@ -34,11 +37,17 @@ const LOWEST_NICE: i64 = -2_147_483_645;
 /// The start of `navarch:nice=VALUE@TIME` in `AdminComment`, which says what to restore, and when.
 const NICE_MARK: &str = " navarch:nice=";
 
+/// The most bytes of names in one URL. Proxies stop at 8 KB, and slurmrestd before 26.05.7 rejects a URL
+/// that arrives in two reads (`_on_url`).
+const MAX_LIST_BYTES: usize = 4_000;
+
 /// Where a job is on its way through a requeue.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Phase {
     Running,
     Completing,
+    /// The job has crashed, and awaits its requeue.
+    Failed,
     /// The job has been pending since then. `lag` is by how much the first job of its queue is ahead.
     Pending {
         since_ms: u64,
@@ -49,16 +58,41 @@ enum Phase {
 /// What the last snapshot showed about the jobs that are starting again.
 #[derive(Default)]
 pub(super) struct Keeper {
-    /// When Navarch requested the requeue of each dead job that has not been made eligible yet.
-    requeued: BTreeMap<u64, u64>,
+    pub(super) jobs: Arc<[Job]>,
+    /// When the snapshot was taken, in milliseconds.
+    at_ms: u64,
+    /// How far each of those jobs has come.
+    progress: BTreeMap<u64, Progress>,
     /// The job for which each node is kept, and since when, in milliseconds.
     nodes: BTreeMap<String, (u64, u64)>,
     /// The nodes that were kept, and now have a drain or request that their reason does not show.
     taken: Vec<String>,
-    /// The phase of each of those jobs, unless it has ended or is held.
-    phases: BTreeMap<u64, Phase>,
-    /// The jobs whose own `nice` value is due to be restored.
-    restorable: Vec<u64>,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Progress {
+    /// Whether another job requeues it, which has to find a node.
+    needs_free_node: bool,
+    /// When it was first seen pending again.
+    pending_ms: Option<u64>,
+    is_eligible: bool,
+}
+
+/// Joins names into host lists that fit into a URL.
+fn batches(names: impl Iterator<Item = String>) -> Vec<String> {
+    let (mut lists, mut bytes) = (Vec::<String>::new(), 0);
+    for name in names {
+        // A comma takes three bytes.
+        bytes += name.len() + 3;
+        match lists.last_mut().filter(|_| bytes <= MAX_LIST_BYTES) {
+            Some(list) => *list += &format!(",{name}"),
+            None => {
+                bytes = name.len();
+                lists.push(name);
+            }
+        }
+    }
+    lists
 }
 
 /// Splits a comment into the rest of its text, and the `nice` value and time in its mark.
@@ -85,14 +119,11 @@ fn lag(job: &Job, all: &[Job]) -> Option<i64> {
 }
 
 impl Keeper {
-    pub(super) fn expect_requeue(&mut self, job: &Work, now_ms: u64) {
-        if let Ok(number) = job.cgroup.parse() {
-            self.requeued.insert(number, now_ms);
-        }
+    pub(super) fn needs_free_node(&mut self, job: u64) {
+        self.progress.entry(job).or_default().needs_free_node = true;
     }
 
-    pub(super) fn observe(&mut self, nodes: &[Node], jobs: &[Job], now_ms: u64) {
-        self.requeued.retain(|_, at_ms| now_ms.abs_diff(*at_ms) < LIMIT_MS);
+    pub(super) fn observe(&mut self, nodes: &[Node], jobs: &Arc<[Job]>, now_ms: u64) {
         let kept = |node: &Node| {
             let since_ms = node.reason_changed_at.0.unwrap_or(0).saturating_mul(1_000);
             Some((node.name.clone(), (node.kept_for()?, since_ms)))
@@ -100,60 +131,74 @@ impl Keeper {
         self.nodes = nodes.iter().filter_map(kept).collect();
         let taken = nodes.iter().filter(|node| node.needs_reason);
         self.taken = taken.map(|node| node.name.clone()).collect();
-        let watched: BTreeSet<u64> =
-            self.nodes.values().map(|(job, _)| *job).chain(self.requeued.keys().copied()).collect();
-        let overdue = self.nodes.values().filter(|(_, at)| now_ms.abs_diff(*at) >= COMPLETING_MS);
-        let overdue: BTreeSet<u64> = overdue.map(|(job, _)| *job).collect();
-        let earlier = std::mem::take(&mut self.phases);
-        self.restorable.clear();
-        for job in jobs.iter().filter(|job| !matches!(job.placement(), Placement::Ended)) {
-            let is_due = |(_, _, until): (_, _, u64)| !job.is("PENDING") || until <= now_ms / 1_000;
-            self.restorable
-                .extend(split_mark(&job.admin_comment).is_some_and(is_due).then_some(job.job_id));
-            let since_ms = match earlier.get(&job.job_id) {
-                Some(Phase::Pending { since_ms, .. }) => *since_ms,
-                _ => now_ms,
-            };
-            let phase = match job.placement() {
-                _ if !watched.contains(&job.job_id) => continue,
-                _ if job.is("COMPLETING") && overdue.contains(&job.job_id) => continue,
-                _ if job.is("COMPLETING") => Phase::Completing,
-                Placement::On(_) => Phase::Running,
-                _ if priority(job) == 0 || !job.is("PENDING") => continue,
-                _ => Phase::Pending { since_ms, lag: lag(job, jobs) },
-            };
-            self.phases.insert(job.job_id, phase);
-        }
+        (self.jobs, self.at_ms) = (Arc::clone(jobs), now_ms);
+    }
+
+    /// Returns a job's phase, unless no node should be kept for it.
+    fn phase(&mut self, number: u64) -> Option<Phase> {
+        let job = self.jobs.iter().find(|job| job.job_id == number)?;
+        let is_overdue =
+            |(own, at): &(u64, u64)| *own == number && self.at_ms.abs_diff(*at) >= COMPLETING_MS;
+        let progress = self.progress.entry(number).or_default();
+        Some(match job.placement() {
+            _ if job.is("FAILED") => (!progress.needs_free_node).then_some(Phase::Failed)?,
+            _ if job.is("COMPLETING") => {
+                (!self.nodes.values().any(is_overdue)).then_some(Phase::Completing)?
+            }
+            Placement::On(_) => {
+                *progress = Progress::default();
+                Phase::Running
+            }
+            _ if priority(job) == 0 || !job.is("PENDING") => return None,
+            _ => {
+                let since_ms = *progress.pending_ms.get_or_insert(self.at_ms);
+                Phase::Pending { since_ms, lag: lag(job, &self.jobs) }
+            }
+        })
+    }
+
+    /// Returns the jobs whose own `nice` value is due to be restored.
+    fn restorable(&self) -> Vec<u64> {
+        let is_due = |job: &&Job| {
+            let mark = split_mark(&job.admin_comment);
+            mark.is_some_and(|(_, _, until)| !job.is("PENDING") || until <= self.at_ms / 1_000)
+                && !matches!(job.placement(), Placement::Ended)
+        };
+        self.jobs.iter().filter(is_due).map(|job| job.job_id).collect()
     }
 }
 
 impl Slurm {
-    /// Reads the nodes again, because a check or an administrator may have drained one since the snapshot, and
-    /// returns those that `select` accepts as a host list.
-    async fn current(
+    /// Gives the nodes that `select` accepts a state and a reason. They are read again, because a check or an
+    /// administrator may have drained one since the snapshot.
+    async fn change_all(
         &self,
         select: impl Fn(&Node) -> bool,
-    ) -> Result<Option<String>, SchedulerError> {
+        state: &str,
+        reason: &str,
+    ) -> Result<(), SchedulerError> {
         let nodes =
             self.list_nodes().await?.into_iter().filter(|node| select(node) && !node.has_request());
-        let names: Vec<_> = nodes.map(|node| node.name).collect();
-        Ok((!names.is_empty()).then(|| names.join(",")))
+        let lists = batches(nodes.map(|node| node.name));
+        for list in lists {
+            self.change(&list, state, reason).await?;
+        }
+        Ok(())
     }
 
-    /// Keeps those of a job's nodes that are not `kept` yet.
+    /// Keeps the `new` nodes for a job.
     async fn begin_keeping(
         &self,
-        KeptNodes { job, nodes }: &KeptNodes,
-        kept: &[String],
+        job: &str,
+        new: &BTreeSet<&String>,
     ) -> Result<(), SchedulerError> {
-        let is_new = |name: &String| nodes.contains(name) && !kept.contains(name);
         let is_free =
             |node: &Node| !node.is_held() || (node.is_ours() && node.kept_for().is_none());
         for (is_down, suffix) in [(false, ""), (true, WAS_DOWN)] {
-            let select =
-                |node: &Node| is_new(&node.name) && is_free(node) && node.is_down() == is_down;
-            let Some(list) = self.current(select).await? else { continue };
-            self.change(&list, "FAIL", &format!("{KEPT}{}{suffix}", job.cgroup)).await?;
+            let select = |node: &Node| {
+                new.contains(&node.name) && is_free(node) && node.is_down() == is_down
+            };
+            self.change_all(select, "FAIL", &format!("{KEPT}{job}{suffix}")).await?;
         }
         Ok(())
     }
@@ -163,29 +208,29 @@ impl Slurm {
         wanted: &[KeptNodes],
         kept: &[String],
     ) -> Result<(), SchedulerError> {
-        for one in wanted.iter().filter(|one| one.nodes.iter().any(|name| !kept.contains(name))) {
-            self.begin_keeping(one, kept).await?;
+        let kept: BTreeSet<&String> = kept.iter().collect();
+        for KeptNodes { job, nodes } in wanted {
+            let new: BTreeSet<_> = nodes.iter().filter(|name| !kept.contains(name)).collect();
+            if !new.is_empty() {
+                self.begin_keeping(&job.cgroup, &new).await?;
+            }
         }
-        let (jobs, taken, restorable) = {
-            let keeper = self.keeper.lock();
-            let own = kept.iter().filter_map(|name| Some(keeper.nodes.get(name)?.0));
-            let mut jobs: BTreeMap<_, _> =
-                keeper.requeued.keys().map(|job| (*job, false)).collect();
-            jobs.extend(own.map(|job| (job, true)));
-            let jobs: Vec<_> = jobs
-                .into_iter()
-                .map(|(job, has_nodes)| (job, has_nodes, keeper.phases.get(&job).copied()))
-                .collect();
-            (jobs, keeper.taken.clone(), keeper.restorable.clone())
+        let wanted: BTreeSet<u64> =
+            wanted.iter().filter_map(|one| one.job.cgroup.parse().ok()).collect();
+        let (with_nodes, taken, restorable) = {
+            let mut keeper = self.keeper.lock();
+            let own = kept.iter().filter_map(|name| Some(keeper.nodes.get(*name)?.0));
+            let with_nodes: BTreeSet<u64> = own.collect();
+            keeper.progress.retain(|job, _| wanted.contains(job) || with_nodes.contains(job));
+            (with_nodes, keeper.taken.clone(), keeper.restorable())
         };
         for name in taken {
             if let Some(node) = self.node(&name).await?.filter(|node| node.needs_reason) {
                 self.drain(&node, &node.reason).await?;
             }
         }
-        for (job, has_nodes, phase) in jobs {
-            let is_wanted = wanted.iter().any(|one| one.job.cgroup == job.to_string());
-            self.follow(job, phase, has_nodes, is_wanted).await?;
+        for job in wanted.union(&with_nodes) {
+            self.follow(*job, with_nodes.contains(job), wanted.contains(job)).await?;
         }
         for job in restorable {
             self.restore_nice(&job.to_string()).await?;
@@ -197,34 +242,45 @@ impl Slurm {
     async fn follow(
         &self,
         job: u64,
-        phase: Option<Phase>,
         has_nodes: bool,
         is_wanted: bool,
     ) -> Result<(), SchedulerError> {
-        let now_ms = self.clock.wall_ms();
-        // slurmctld sets the node down before the job shows it.
-        let was_just_ended = self
-            .keeper
-            .lock()
-            .requeued
-            .get(&job)
-            .is_some_and(|at| now_ms.abs_diff(*at) < 10 * SETTLE_MS);
+        let (phase, progress) = {
+            let mut keeper = self.keeper.lock();
+            (keeper.phase(job), keeper.progress.get(&job).copied().unwrap_or_default())
+        };
         match phase {
-            Some(Phase::Running) if is_wanted || was_just_ended => return Ok(()),
+            Some(Phase::Running | Phase::Failed) if is_wanted => return Ok(()),
             Some(Phase::Completing) => return Ok(()),
-            Some(Phase::Pending { since_ms, .. }) if now_ms.abs_diff(since_ms) < SETTLE_MS => {
-                return Ok(());
+            Some(Phase::Pending { since_ms, lag }) if has_nodes || !progress.is_eligible => {
+                self.restore_dependents(job).await;
+                if self.clock.wall_ms().abs_diff(since_ms) < SETTLE_MS {
+                    return Ok(());
+                }
+                self.hurry(&job.to_string(), lag.filter(|_| has_nodes || progress.needs_free_node))
+                    .await?;
+                self.keeper.lock().progress.entry(job).or_default().is_eligible = true;
             }
-            Some(Phase::Pending { lag, .. }) => {
-                self.hurry(&job.to_string(), lag.filter(|_| has_nodes)).await?
-            }
-            Some(Phase::Running) | None => {}
+            _ => {}
         }
-        self.keeper.lock().requeued.remove(&job);
-        if has_nodes && let Some(list) = self.current(|node| node.kept_for() == Some(job)).await? {
-            self.change(&list, "RESUME", RELEASED).await?;
+        if has_nodes {
+            self.change_all(|node| node.kept_for() == Some(job), "RESUME", RELEASED).await?;
         }
         Ok(())
+    }
+
+    /// Has the jobs wait again whose dependency the crash of a requeued job has settled.
+    async fn restore_dependents(&self, number: u64) {
+        let jobs = Arc::clone(&self.keeper.lock().jobs);
+        let Some(job) = jobs.iter().find(|job| job.job_id == number) else { return };
+        let settled = self.dependents.lock().settled(job, &jobs);
+        for (dependent, dependency) in settled {
+            let fields = json!({ "dependency": dependency });
+            // The dependent may have started since, which must not keep the nodes from the job.
+            if let Err(error) = self.api.update_job(&dependent.to_string(), &fields).await {
+                tracing::warn!(job = dependent, dependency, %error, "cannot set a job's dependency again");
+            }
+        }
     }
 
     /// Makes a requeued job eligible now, and lifts it over the jobs that are `lag` ahead of it.
@@ -265,7 +321,7 @@ mod tests {
         let jobs: Vec<Job> = serde_json::from_value(jobs).unwrap();
         let mut node: Node = serde_json::from_value(node).unwrap();
         node.forget_keeping();
-        keeper.observe(std::slice::from_ref(&node), &jobs, now_ms);
+        keeper.observe(std::slice::from_ref(&node), &jobs.into(), now_ms);
         node
     }
 
@@ -278,11 +334,11 @@ mod tests {
         let job = |id, priority, partition| json!({ "job_id": id, "job_state": ["PENDING"], "priority": priority, "partition": partition });
         let (mut keeper, node) = (Keeper::default(), kept(&["IDLE", "FAIL"]));
         observe(&mut keeper, node.clone(), json!([job(7, 50, "a"), job(8, 900, "b")]), 1);
-        assert_eq!(keeper.phases[&7], Phase::Pending { since_ms: 1, lag: None });
+        assert_eq!(keeper.phase(7), Some(Phase::Pending { since_ms: 1, lag: None }));
         observe(&mut keeper, node.clone(), json!([job(7, 50, "a"), job(8, 80, "b,a")]), 2);
-        assert_eq!(keeper.phases[&7], Phase::Pending { since_ms: 1, lag: Some(30) });
+        assert_eq!(keeper.phase(7), Some(Phase::Pending { since_ms: 1, lag: Some(30) }));
         observe(&mut keeper, node, json!([job(7, 0, "a")]), 3);
-        assert!(keeper.phases.is_empty(), "a held job keeps no nodes");
+        assert_eq!(keeper.phase(7), None, "a held job keeps no nodes");
     }
 
     #[test]
@@ -314,8 +370,17 @@ mod tests {
         {
             let mut keeper = Keeper::default();
             observe(&mut keeper, kept(&["IDLE", "FAIL"]), jobs.clone(), now_ms);
-            assert_eq!(keeper.phases.get(&7).copied(), phase);
+            assert_eq!(keeper.phase(7), phase);
         }
+    }
+
+    #[test]
+    fn names_of_two_thousand_nodes_are_sent_in_urls_that_a_proxy_accepts() {
+        let names: Vec<_> =
+            (0..2_000).map(|number| format!("gpu-rack-17-slot-{number:07}")).collect();
+        let lists = batches(names.iter().cloned());
+        assert!(lists.iter().all(|list| list.replace(',', "%2C").len() <= MAX_LIST_BYTES));
+        assert_eq!((lists.len(), lists.join(",")), (14, names.join(",")));
     }
 
     #[test]

@@ -8,12 +8,12 @@
 //! | `host_list` | expansion of host lists like `gpu[01-16]` |
 //! | `job` | running and pending jobs |
 //! | `kept_nodes` | keeps nodes for a job that has lost one, and shortens its wait after the requeue |
+//! | `requeue`, `dependents` | requeues a job that has crashed, and keeps the jobs that wait for it waiting |
 //! | `limits` | partition limits, reservations and licenses |
 //! | `limit_reader` | when limits are read, and what happens if they cannot be |
 //! | `qos` | QOS limits |
 //! | `resources` | the notations for generic resources, features and licenses |
 //! | `node` | a node's machine IDs and drain state |
-//! | `restarts` | the drains that a restart of slurmctld may have lost |
 //! | `resumptions` | the time that a resumed node has to respond |
 //!
 //! Navarch cordons a node by draining it with a reason that starts with [`OWN_REASON`]. Slurm keeps
@@ -24,6 +24,7 @@ use navarch_util::one_line;
 
 mod api;
 mod credential;
+mod dependents;
 mod finished;
 #[cfg(test)]
 mod fuzz_test;
@@ -42,11 +43,14 @@ mod options;
 mod qos;
 #[cfg(test)]
 mod qos_test;
+mod requeue;
 mod resources;
-mod restarts;
 mod resumptions;
 
-use std::collections::{HashMap, HashSet};
+use std::{
+    collections::{HashMap, HashSet},
+    sync::Arc,
+};
 
 use async_trait::async_trait;
 use navarch_host::{Clock, Mutex};
@@ -54,7 +58,8 @@ use reqwest::Method;
 use serde_json::json;
 
 use self::{
-    api::{Api, BUSY, NO_SUCH_NODE, NOT_DRAINED},
+    api::{Api, BUSY, NO_SUCH_NODE, NO_SUCH_TRANSITION, NOT_DRAINED},
+    dependents::Dependents,
     finished::Finished,
     job::{Job, Placement},
     kept_nodes::Keeper,
@@ -62,12 +67,11 @@ use self::{
     limits::Limits,
     node::{Node, RELEASED},
     resources::GPU,
-    restarts::Restarts,
     resumptions::Resumptions,
 };
 pub use self::{credential::SlurmCredential, options::SlurmOptions};
 use crate::{
-    Ending, Eviction, FinishedWork, GpuSet, KeptNodes, OWN_REASON, Scheduler, SchedulerError,
+    Eviction, FinishedWork, GpuSet, KeptNodes, OWN_REASON, Requeue, Scheduler, SchedulerError,
     SchedulerNode, Snapshot, Spared, Work,
 };
 
@@ -80,9 +84,9 @@ pub struct Slurm {
     /// The IDs of the jobs that were waiting for machines in the last snapshot. See [`Job::waits`].
     waited: Mutex<HashSet<u64>>,
     finished: Mutex<Finished>,
-    restarts: Mutex<Restarts>,
     resumptions: Mutex<Resumptions>,
     keeper: Mutex<Keeper>,
+    dependents: Mutex<Dependents>,
     clock: Clock,
     limits: LimitReader,
     health_check_prefixes: Vec<String>,
@@ -101,22 +105,12 @@ impl Slurm {
             api: Api::new(options)?,
             waited: Mutex::default(),
             finished: Mutex::default(),
-            restarts: Mutex::default(),
             resumptions: Mutex::default(),
             keeper: Mutex::default(),
+            dependents: Mutex::default(),
             clock,
             limits: LimitReader::default(),
         })
-    }
-
-    /// Lists the nodes, and checks whether slurmctld has restarted.
-    async fn nodes(&self) -> Result<Vec<Node>, SchedulerError> {
-        let nodes = self.list_nodes().await?;
-        // Missing statistics are no evidence of a restart, which would undo an operator's resume.
-        let statistics = self.api.statistics().await;
-        let has_restarted = statistics.is_ok_and(|one| self.restarts.lock().detect(one));
-        // The first list may be from before the restart.
-        if has_restarted { self.list_nodes().await } else { Ok(nodes) }
     }
 
     async fn list_nodes(&self) -> Result<Vec<Node>, SchedulerError> {
@@ -146,7 +140,7 @@ impl Slurm {
     /// Sets a node's state and reason. A node that is missing or already resumed is not an error.
     async fn change(&self, node: &str, state: &str, reason: &str) -> Result<(), SchedulerError> {
         let body = json!({ "state": [state], "reason": reason });
-        let done = [NO_SUCH_NODE, NOT_DRAINED];
+        let done = [NO_SUCH_NODE, NOT_DRAINED, NO_SUCH_TRANSITION];
         self.api.change(Method::POST, node, Some(&body), &done).await.map(drop)
     }
 
@@ -157,23 +151,23 @@ impl Slurm {
         if node.resumes_at().is_some() {
             body["resume_after"] = json!({ "set": false, "infinite": true, "number": 0 });
         }
-        let done = [NO_SUCH_NODE, NOT_DRAINED];
+        let done = [NO_SUCH_NODE, NOT_DRAINED, NO_SUCH_TRANSITION];
         self.api.change(Method::POST, &node.name, Some(&body), &done).await.map(drop)
     }
 
     /// Adds each job to its nodes or to the pending work, and records which jobs wait for machines.
     fn add_jobs(
         &self,
-        jobs: Vec<Job>,
+        jobs: &[Job],
         limits: &Limits,
         snapshot: &mut Snapshot,
     ) -> Result<(), SchedulerError> {
         let names = snapshot.nodes.iter().enumerate();
         let names: HashMap<_, _> = names.map(|(at, node)| (node.name.clone(), at)).collect();
-        let running = job::running_tasks(&jobs);
+        let running = job::running_tasks(jobs);
         let mut waited = self.waited.lock();
         let mut waiting = HashSet::new();
-        for job in &jobs {
+        for job in jobs {
             match job.placement() {
                 Placement::Ended => {}
                 Placement::On(list) => {
@@ -183,11 +177,12 @@ impl Slurm {
                             job.name()
                         ))
                     })?;
+                    let gpus = job.total_gpus();
                     // A node that joined after the nodes were listed is skipped here, and appears
                     // in the next snapshot.
                     for (position, name) in names_of_job.iter().enumerate() {
                         if let Some(at) = names.get(name.as_str()) {
-                            snapshot.nodes[*at].work.push(job.work(position));
+                            snapshot.nodes[*at].work.push(job.work(position, gpus));
                         }
                     }
                 }
@@ -219,22 +214,21 @@ impl Scheduler for Slurm {
     }
 
     async fn snapshot(&self) -> Result<Snapshot, SchedulerError> {
-        let mut nodes = self.nodes().await?;
-        let lost_drains = self.restarts.lock().lost_drains(&nodes);
+        let mut nodes = self.list_nodes().await?;
         let now_ms = self.clock.wall_ms();
         self.resumptions.lock().correct(&mut nodes, now_ms);
         let jobs: Vec<Job> = self.api.list("jobs").await?;
+        let jobs: Arc<[Job]> = jobs.into();
         self.keeper.lock().observe(&nodes, &jobs, now_ms);
+        self.dependents.lock().observe(&jobs);
         let uses: Vec<_> = nodes.iter().map(|node| (node.is_busy(), node.used_gpus())).collect();
         let nodes =
             nodes.into_iter().map(|node| node.describe(&self.health_check_prefixes)).collect();
         let (limits, warning) = self.limits.read(&self.api, &self.clock, &jobs).await;
-        let mut snapshot = Snapshot { nodes, waiting: Vec::new(), warning };
-        for (node, is_lost) in snapshot.nodes.iter_mut().zip(lost_drains) {
-            node.was_never_cordoned |= is_lost;
-        }
+        let ended = jobs.iter().filter_map(Job::ended).collect();
+        let mut snapshot = Snapshot { nodes, waiting: Vec::new(), ended, warning };
         self.finished.lock().update(&jobs);
-        self.add_jobs(jobs, &limits, &mut snapshot)?;
+        self.add_jobs(&jobs, &limits, &mut snapshot)?;
         // Slurm may not be configured to track GPUs. A node without a GPU count is taken to have no
         // GPUs only if another node or a pending job has a GPU count.
         let counts_gpus = snapshot.nodes.iter().any(|node| node.gpus.is_some())
@@ -289,6 +283,11 @@ impl Scheduler for Slurm {
             Some(current) if current.is_held() && current.is_ours() && !current.has_request() => {
                 self.change(node, "RESUME", RELEASED).await
             }
+            // Only the reason is set, so that a drain that has just begun is not ended.
+            Some(current) if current.has_stale_reason() => {
+                let (body, done) = (json!({ "reason": RELEASED }), [NO_SUCH_NODE]);
+                self.api.change(Method::POST, node, Some(&body), &done).await.map(drop)
+            }
             _ => Ok(()),
         }
     }
@@ -326,12 +325,17 @@ impl Scheduler for Slurm {
         }
     }
 
-    async fn end(&self, node: &str, job: &Work, ending: Ending) -> Result<(), SchedulerError> {
-        // A working job may still be saving its state on the node when it would start again.
-        if ending == Ending::Dead {
-            self.keeper.lock().expect_requeue(job, self.clock.wall_ms());
+    async fn requeue(&self, job: &Work) -> Result<Requeue, SchedulerError> {
+        self.requeue_failed(job).await
+    }
+
+    /// Sets the node down, which requeues its jobs without a wait for `SlurmdTimeout`.
+    async fn set_out_of_service(&self, node: &str, is_off: bool) -> Result<(), SchedulerError> {
+        match self.node(node).await?.filter(|current| is_off && !current.is_down()) {
+            Some(current) if current.is_held() => self.set_down(node, &current.reason).await,
+            Some(_) => self.set_down(node, &own_reason("its machine is off")).await,
+            None => Ok(()),
         }
-        self.evict(node, Eviction::Everything, &Spared::default()).await
     }
 
     async fn keep_for_jobs(

@@ -63,7 +63,6 @@ const SCRIPT_REASONS: [&str; 4] =
 const REQUESTED_STATES: [&str; 4] =
     ["REBOOT_REQUESTED", "REBOOT_ISSUED", "POWER_DOWN", "POWERING_DOWN"];
 
-const POWER_STATES: [&str; 4] = ["POWER_DOWN", "POWERING_DOWN", "POWERED_DOWN", "POWERING_UP"];
 /// The drain reasons that Slurm sets, after a resource name such as `gres/gpu`, when a node
 /// registers with invalid generic resources. Source: `src/interfaces/gres.c` in Slurm 26.11.
 const GRES_REASONS: [&str; 5] = [
@@ -212,6 +211,12 @@ impl Node {
         self.own_reason().is_some()
     }
 
+    /// Returns whether the node has kept Navarch's reason after someone else has resumed it. Slurm would
+    /// leave that in place when it drains the node, and the drain would look like Navarch's.
+    pub(super) fn has_stale_reason(&self) -> bool {
+        !self.is_held() && self.is_ours() && !self.has_request()
+    }
+
     /// Returns the node's reason without Navarch's prefix, or `None` if it is not Navarch's.
     fn own_reason(&self) -> Option<&str> {
         match self.reason != OWN_REASON && is_damaged_join_reason(&self.reason) {
@@ -238,6 +243,7 @@ impl Node {
                 is_from_check: self.has_prefix(prefixes)
                     || SCRIPT_REASONS.iter().any(|one| self.reason.contains(one))
                     || (is_hidden && !is_outage),
+                names_cause: self.has_prefix(prefixes),
                 since_ms: since.map(|at| at.saturating_mul(1_000)),
             }
         })
@@ -347,6 +353,7 @@ impl Node {
             // Slurm sets the `NOT_RESPONDING` flag before `SlurmdTimeout` sets the node DOWN.
             // Source: "Node state codes" in sinfo(1).
             is_responding: is_there && self.is_responding(),
+            is_given_up: self.is_down() && !self.is_responding(),
             is_dynamic: self.is_dynamic(),
             cordoned_by_us,
             cordoned_by_others,
@@ -355,10 +362,7 @@ impl Node {
             maintenance: self.mark().map(|mark| mark.text.to_owned()),
             mark: self.mark(),
             has_request: self.has_request(),
-            // Slurm does not show whether a node was ever cordoned, because resuming a node may
-            // clear its drain reason. A request to power a node down also removes its drain
-            // (`update_node` in `node_mgr.c` of slurmctld), and that is no resume.
-            was_never_cordoned: self.is(&POWER_STATES),
+            has_stale_mark: self.has_stale_reason(),
             protection: kept_for
                 .map(|job| format!("it is kept for job {job}"))
                 .or_else(|| self.is_reserved().then(|| "it is in a Slurm reservation".to_owned())),
@@ -406,11 +410,10 @@ mod tests {
     }
 
     #[test]
-    fn drain_that_ends_with_a_power_down_was_not_resumed() {
-        for state in POWER_STATES {
-            assert!(describe(&["IDLE", state], "navarch: XID 79").was_never_cordoned, "{state}");
-        }
-        assert!(!describe(&["IDLE"], "navarch: XID 79").was_never_cordoned);
+    fn own_reason_is_stale_once_the_node_is_resumed() {
+        assert!(describe(&["IDLE"], "navarch: XID 79").has_stale_mark);
+        assert!(!describe(&["IDLE", "DRAIN"], "navarch: XID 79").has_stale_mark);
+        assert!(!describe(&["IDLE"], RELEASED).has_stale_mark);
     }
 
     #[test]

@@ -2,18 +2,23 @@
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 use std::{
+    collections::BTreeMap,
     fs,
+    os::unix::fs::PermissionsExt as _,
     path::PathBuf,
     process::{Child, Command, Stdio},
     sync::Arc,
     time::Duration,
 };
 
+use axum::routing::get;
 use navarch_host::Clock;
 use navarch_scheduler::{
-    Eviction, Scheduler as _, SchedulerError, SchedulerNode, Snapshot, Spared, WaitingWork,
+    Eviction, Requeue, Scheduler as _, SchedulerError, SchedulerNode, Snapshot, Spared,
+    WaitingWork, Work,
     slurm::{Slurm, SlurmCredential, SlurmOptions},
 };
+use serde_json::json;
 use tempfile::TempDir;
 
 const NODE: &str = "gpu-01";
@@ -64,7 +69,11 @@ impl Cluster {
     }
 
     fn client(&self, key: PathBuf) -> Slurm {
-        let options = SlurmOptions {
+        Slurm::new(self.options(key)).unwrap()
+    }
+
+    fn options(&self, key: PathBuf) -> SlurmOptions {
+        SlurmOptions {
             url: fs::read_to_string(self.folder.path().join("url")).unwrap().trim().to_owned(),
             user: "root".to_owned(),
             credential: SlurmCredential::KeyFile(key),
@@ -72,8 +81,7 @@ impl Cluster {
             timeout: Duration::from_secs(20),
             clock: Clock::system(),
             environment: Arc::new(|_| None),
-        };
-        Slurm::new(options).unwrap()
+        }
     }
 }
 
@@ -229,6 +237,13 @@ async fn operator_drain_is_preserved(cluster: &Cluster, slurm: &Slurm) {
         reason.contains("released by navarch"),
         "the release must overwrite Navarch's old reason: {reason}"
     );
+
+    // Slurm's next drain would keep the reason that an operator's resume leaves.
+    slurm.hold(NODE, "XID 79").await.unwrap();
+    cluster.run(&format!("scontrol update nodename={NODE} state=resume"));
+    assert!(node(&slurm.snapshot().await.unwrap()).has_stale_mark);
+    slurm.release(NODE).await.unwrap();
+    assert!(!cluster.run(&format!("scontrol show node {NODE}")).contains("navarch: XID 79"));
 }
 
 /// Checks that a node in a reservation is protected, and that its removal names the reservation.
@@ -299,4 +314,84 @@ async fn real_slurm_signals_one_array_task_and_lists_a_heterogeneous_job_as_one_
     let waiting = slurm.snapshot().await.unwrap().waiting;
     let parts: Vec<_> = waiting.iter().map(|one| (&*one.id, one.gang.unwrap().size)).collect();
     assert_eq!(parts, [("job 3", Some(2)); 2]);
+}
+
+/// Returns a client whose `PATH` has Slurm's commands for `cluster`.
+fn client_with_commands(cluster: &Cluster) -> Slurm {
+    let folder = cluster.folder.path().to_owned();
+    for name in ["squeue", "scontrol"] {
+        let script = navarch_testing::workspace_path("tests/peers/slurm.sh");
+        let run = format!("sh {} run {}", script.display(), folder.display());
+        let variables = "SLURM_TIME_FORMAT=%s ${SLURM_JWT:+SLURM_JWT=$SLURM_JWT}";
+        fs::write(
+            folder.join(name),
+            format!("#!/bin/sh\nexec {run} env {variables} {name} \"$@\"\n"),
+        )
+        .unwrap();
+        fs::set_permissions(folder.join(name), fs::Permissions::from_mode(0o755)).unwrap();
+    }
+    let path = format!("{}:/usr/sbin:/usr/bin:/bin", folder.display());
+    let environment = Arc::new(move |name: &str| (name == "PATH").then(|| path.clone()));
+    Slurm::new(SlurmOptions { environment, ..cluster.options(folder.join("jwt.key")) }).unwrap()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn real_slurm_requeues_a_failed_job_once_through_scontrol_or_through_another_job() {
+    if let Some(why) = missing() {
+        navarch_testing::skip(why.trim_start_matches("SKIPPED: "));
+        return;
+    }
+    let mut cluster = Cluster::begin();
+    cluster.join("i-17");
+    let remote = cluster.client(cluster.folder.path().join("jwt.key"));
+    until(&remote, "joined", |seen| !seen.nodes.is_empty()).await;
+    for (slurm, id, helpers) in [(client_with_commands(&cluster), "job 1", 0), (remote, "job 2", 1)]
+    {
+        cluster.run("sbatch --requeue --gpus=8 --output=/dev/null --wrap false");
+        let has_failed =
+            |seen: &Snapshot| seen.ended.iter().any(|one| one.work.id == id && one.has_failed);
+        let ended = until(&slurm, "failed", has_failed).await.ended;
+        let job = &ended.iter().find(|one| one.work.id == id).unwrap().work;
+        assert_eq!((job.gpus, job.can_restart), (8, true));
+        assert_eq!(slurm.requeue(job).await.unwrap(), Requeue::Requested);
+        until(&slurm, "requeued", |seen| seen.waiting.iter().any(|one| one.id == id)).await;
+        assert_eq!(slurm.requeue(job).await.unwrap(), Requeue::Requested);
+        assert!(cluster.run(&format!("scontrol show {id}")).contains("Restarts=1"));
+        let names = cluster.run("squeue --states=all --format=%j");
+        assert_eq!(names.matches("navarch-requeue").count(), helpers, "{names}");
+    }
+}
+
+/// The paths and the method are those of `op_handler_job_requeue` in slurmrestd 26.05.
+#[tokio::test]
+async fn slurmrestd_that_can_requeue_is_asked_to() {
+    let paths =
+        ["/slurm/v0.0.44/nodes/", "/slurm/v0.0.45/nodes/", "/slurm/v0.0.45/job/{job_id}/requeue"];
+    let specification = json!({ "paths": paths.map(|path| (path, json!({}))).into_iter().collect::<BTreeMap<_, _>>() });
+    let job = json!({ "jobs": [{ "job_id": 7, "job_state": ["FAILED"], "end_time": 5 }] });
+    let (requests, mut requested) = tokio::sync::mpsc::unbounded_channel();
+    let router = axum::Router::new()
+        .route("/openapi/v3", get(async move || specification.to_string()))
+        .route("/slurm/v0.0.44/job/7", get(async move || job.to_string()))
+        .route(
+            "/slurm/v0.0.45/job/7/requeue",
+            get(async move || requests.send(()).map_or("", |()| r#"{"errors": []}"#)),
+        );
+    let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let slurm = Slurm::new(SlurmOptions {
+        url: format!("http://{}", listener.local_addr().unwrap()),
+        user: "root".to_owned(),
+        credential: SlurmCredential::TokenVariable("TOKEN".to_owned()),
+        health_check_prefixes: Vec::new(),
+        timeout: Duration::from_secs(20),
+        clock: Clock::system(),
+        environment: Arc::new(|_| Some("token".to_owned())),
+    });
+    let [handle, cgroup, attempt] = ["7", "7", "0"].map(str::to_owned);
+    let (slurm, job) = (slurm.unwrap(), Work { handle, cgroup, attempt, ..Work::default() });
+    tokio::select! {
+        served = axum::serve(listener, router) => panic!("{served:?}"),
+        answer = slurm.requeue(&job) => assert_eq!(answer.unwrap(), Requeue::Requested),
+    }
+    requested.try_recv().unwrap();
 }

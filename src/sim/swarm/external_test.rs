@@ -88,7 +88,14 @@ fn invariant_checker_detects_a_wrong_state_and_an_unexplained_outage() {
     let cordon = "command: {kind: cordon, lasts: 7000}";
     let lose_report = |world: &mut World| {
         let (xid, fixed_by, reported_at) = (Some(79), Remedy::Reboot, Some(START));
-        let fault = GpuFault { xid, fixed_by, ends_at: NEVER, reported_at, is_overridden: false };
+        let fault = GpuFault {
+            xid,
+            fixed_by,
+            ends_at: NEVER,
+            reported_at,
+            is_overridden: false,
+            failed: None,
+        };
         world.machines[1].faults = vec![fault];
     };
     assert_eq!(violated(cordon, lose_report), Invariant::StatesAreTrue);

@@ -61,21 +61,15 @@ impl World {
                 let pool = target % self.pools.len();
                 self.pools[pool].gangs.push(Gang::new(nodes, now, lasts, returns_every));
             }
-            Fault::DarkRack { lasts } => {
-                let rack = self.machines[self.select(target, |one| one.is_running(now))?].rack?;
-                let members = self.machines.iter_mut().filter(|one| one.rack == Some(rack));
-                for machine in members.filter(|one| one.is_running(now)) {
-                    let is_steady = machine.silent_at + 10 * MINUTE < now && machine.is_registered;
-                    machine.inject(&Fault::Partition { lasts }, now);
-                    machine.dark_since = is_steady.then_some(now);
-                }
-            }
+            Fault::DarkRack { lasts } => self.darken_rack(lasts, target)?,
             Fault::WebhookOutage { lasts } if self.setup.workloads == Workloads::Webhook => {
                 self.webhook_down_until = after(now, lasts);
             }
             Fault::EndlessJob | Fault::JobEnds | Fault::CpuJob | Fault::StrayJob { .. } => {
                 return self.change_job(fault, target);
             }
+            Fault::JobExits { exit } => return self.exit_job(exit, target),
+            Fault::LostMark | Fault::SiteDrain { .. } => return self.change_mark(fault, target),
             Fault::SchedulerOutage { .. }
             | Fault::WebhookOutage { .. }
             | Fault::LeaderChange
@@ -83,10 +77,23 @@ impl World {
             _ => {
                 let number = self.select(target, |machine| machine.is_running(now))?;
                 self.machines[number].inject(fault, now);
+                self.note_fault(number);
                 return Some(number);
             }
         }
         None
+    }
+
+    fn darken_rack(&mut self, lasts: u32, target: usize) -> Option<()> {
+        let now = self.now;
+        let rack = self.machines[self.select(target, |one| one.is_running(now))?].rack?;
+        let members = self.machines.iter_mut().filter(|one| one.rack == Some(rack));
+        for machine in members.filter(|one| one.is_running(now)) {
+            let is_steady = machine.silent_at + 10 * MINUTE < now && machine.is_registered;
+            machine.inject(&Fault::Partition { lasts }, now);
+            machine.dark_since = is_steady.then_some(now);
+        }
+        Some(())
     }
 
     fn change_job(&mut self, fault: &Fault, target: usize) -> Option<usize> {
@@ -106,6 +113,25 @@ impl World {
             Fault::JobEnds => machine.end_jobs(|_| true),
             Fault::CpuJob => machine.job.as_mut()?.uses_gpus = false,
             _ => machine.job.as_mut()?.until = NEVER,
+        }
+        Some(number)
+    }
+
+    fn change_mark(&mut self, fault: &Fault, target: usize) -> Option<usize> {
+        let now = self.now;
+        let number = self.select(target, |one| {
+            let is_marked = one.cordon.is_some();
+            let fits =
+                if *fault == Fault::LostMark { is_marked } else { !is_marked && one.is_sound(now) };
+            fits && self.has_scheduler()
+                && one.hold.is_none()
+                && one.request.is_none()
+                && one.defect.is_none()
+        })?;
+        let machine = &mut self.machines[number];
+        match *fault {
+            Fault::SiteDrain { lasts } => machine.site_drain = Some((now, after(now, lasts))),
+            _ => (machine.cordon, machine.mark_lost_at) = (None, now),
         }
         Some(number)
     }
@@ -131,24 +157,30 @@ impl World {
     }
 }
 
+impl GpuFault {
+    fn new(xid: Option<u32>, fixed_by: Remedy, ends_at: u64) -> Self {
+        Self { xid, fixed_by, ends_at, reported_at: None, is_overridden: false, failed: None }
+    }
+}
+
 impl Machine {
+    fn exchange_gpu(&mut self, up_at: u64) {
+        self.generations[0] += 1;
+        self.faults.retain(|fault| fault.xid.is_none());
+        self.reboot_unseen(up_at);
+    }
+
     fn inject(&mut self, fault: &Fault, now: u64) {
-        let gpu_fault = |xid, fixed_by, ends_at| GpuFault {
-            xid,
-            fixed_by,
-            ends_at,
-            reported_at: None,
-            is_overridden: false,
-        };
+        let before = self.faults.len();
         // A new fault justifies new repairs, so reset the count of attempts that could not run.
         self.attempts_not_run = 0;
         match *fault {
             Fault::Xid { code, fixed_by } => {
-                self.faults.push(gpu_fault(Some(code), fixed_by, NEVER));
+                self.faults.push(GpuFault::new(Some(code), fixed_by, NEVER))
             }
             // A health check that is already failing cannot report a further fault.
             Fault::FailingCheck { lasts, fixed_by } if !self.fails_check(now) => {
-                let fault = gpu_fault(None, fixed_by, end(now, lasts));
+                let fault = GpuFault::new(None, fixed_by, end(now, lasts));
                 self.faults.push(GpuFault { is_overridden: self.is_failure_overridden, ..fault });
             }
             Fault::Notice { notice, lead, withdrawn_after } => {
@@ -182,6 +214,8 @@ impl Machine {
                 (self.crash, self.is_stopped) = (Some(Remedy::Reboot), true);
                 self.end_jobs(|_| true);
             }
+            Fault::PowerCycle => self.reboot_unseen(now + 3 * MINUTE),
+            Fault::ExchangeGpu => self.exchange_gpu(now + 3 * MINUTE),
             Fault::SlowAgent { lasts } => self.agent_busy_until = after(now, lasts),
             Fault::Vanish => {
                 self.has_vanished = true;
@@ -189,6 +223,10 @@ impl Machine {
             }
             Fault::FullDisk { lasts } => self.disk_full_until = after(now, lasts),
             _ => {}
+        }
+        if self.faults.len() > before {
+            self.has_relapsed |= self.fault_count > before;
+            self.fault_count += 1;
         }
         if !self.faults.is_empty() {
             self.faulty_at = now;

@@ -7,8 +7,8 @@ use navarch_store::OPERATING_LEVEL;
 
 use super::{
     scenario::{
-        Action, CloudError, Command, Defect, Event, Fault, Maintenance, NoticeKind, PlannedWork,
-        Remedy, RolloutOrder, Scenario,
+        Action, CloudError, Command, Defect, Event, Exit, Fault, Maintenance, NoticeKind,
+        PlannedWork, Remedy, RolloutOrder, Scenario,
     },
     setup::{Autoscaling, External, Mode, Owner, PoolSetup, Preflight, Setup, Site, Workloads},
 };
@@ -37,6 +37,8 @@ const JOB_EVENTS_PERCENT: usize = 70;
 /// The shares of random scenarios with external pools, and with a pause of the whole fleet.
 const EXTERNAL_PERCENT: usize = 40;
 const FLEET_PAUSE_PERCENT: usize = 25;
+/// The share of random scenarios in which people work on machines and marks behind Navarch's back.
+const WORKSHOP_PERCENT: usize = 40;
 
 const FAULTS: &[fn(&Dice) -> Fault] = &[
     xid,
@@ -117,10 +119,7 @@ impl Scenario {
             let at = events[dice.0.below(events.len())].at + dice.between(0, 5 * MINUTE);
             events.push(Event { at, target: 0, action: Action::Fault(Fault::LeaderChange) });
         }
-        if dice.chance(10) {
-            let (at, target) = (dice.between(WARM_UP, duration - calm), dice.0.below(40));
-            events.push(Event { at, target, action: Action::Fault(Fault::WrongTermination) });
-        }
+        events.extend(dice.chance(10).then(|| wrong_termination(&dice, duration - calm)));
         if dice.chance(10) {
             events.extend(scale_down_with_interference(&dice, duration - calm));
         }
@@ -159,8 +158,67 @@ impl Scenario {
         let rises_at =
             rises.then(|| events[dice.0.below(events.len())].at + dice.between(0, 6 * MINUTE));
         let level = if rises { OPERATING_LEVEL } else { level };
+        if level > OPERATING_LEVEL && dice.chance(WORKSHOP_PERCENT) {
+            add_workshop(&dice, &mut events);
+        }
+        add_exits(&dice, &setup, &mut events);
         Self { seed, level, rises_at, duration, setup, events }
     }
+}
+
+/// Lets jobs fail, succeed or be canceled shortly before or after the faults of their machines.
+fn add_exits(dice: &Dice, setup: &Setup, events: &mut Vec<Event>) {
+    let mut exits = Vec::new();
+    for Event { at, target, action } in
+        events.iter().filter(|_| setup.workloads == Workloads::Scheduler)
+    {
+        if let Action::Fault(
+            Fault::Xid { .. }
+            | Fault::FailingCheck { .. }
+            | Fault::Partition { .. }
+            | Fault::Vanish,
+        ) = action
+            && dice.chance(50)
+        {
+            let exit = dice.pick(&[
+                Exit::Error,
+                Exit::Error,
+                Exit::Error,
+                Exit::Success,
+                Exit::Cancellation,
+            ]);
+            let at = (at + dice.pick(&[0, 25, 30, 33, 40, 55, 5 * MINUTE])).saturating_sub(30);
+            exits.push(Event {
+                at,
+                target: *target,
+                action: Action::Fault(Fault::JobExits { exit }),
+            });
+        }
+    }
+    events.extend(exits);
+    events.sort_by_key(|event| event.at);
+}
+
+/// Follows an XID with power cycles, exchanges and lost marks, or precedes it with a site's drain.
+fn add_workshop(dice: &Dice, events: &mut Vec<Event>) {
+    let (mut at, target) = (dice.between(WARM_UP + 5 * MINUTE, HOUR), dice.0.below(40));
+    let mut add = |at, fault| events.push(Event { at, target, action: Action::Fault(fault) });
+    if dice.chance(25) {
+        add(at - 2 * MINUTE, Fault::SiteDrain { lasts: dice.pick(&[10 * MINUTE, 40 * MINUTE]) });
+    }
+    add(at, xid(dice));
+    for _ in 0..dice.between(1, 3) {
+        at += dice.pick(&[20, 2 * MINUTE, 6 * MINUTE, 15 * MINUTE]);
+        add(
+            at,
+            match dice.0.below(4) {
+                0 => Fault::ExchangeGpu,
+                1 => Fault::LostMark,
+                _ => Fault::PowerCycle,
+            },
+        );
+    }
+    events.sort_by_key(|event| event.at);
 }
 
 /// Gives some of the pools that scale by their load one of the other strategies that do.
@@ -472,6 +530,11 @@ fn rollout(dice: &Dice, events: &[Event]) -> Vec<Event> {
     let later = dice.chance(35).then(|| (at + dice.between(10, 20 * MINUTE), later));
     let event = |(at, command)| Event { at, target, action: Action::Command(command) };
     [(at, Command::Rollout(order))].into_iter().chain(later).map(event).collect()
+}
+
+fn wrong_termination(dice: &Dice, end: u32) -> Event {
+    let (at, target) = (dice.between(WARM_UP, end), dice.0.below(40));
+    Event { at, target, action: Action::Fault(Fault::WrongTermination) }
 }
 
 fn dark_rack(dice: &Dice, end: u32) -> Event {

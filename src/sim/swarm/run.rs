@@ -85,6 +85,7 @@ impl<'a> Run<'a> {
             return Err(SwarmError::OldLevel(scenario.level));
         }
         let world = SharedWorld::new(scenario.seed, scenario.setup.clone());
+        world.lock().tracks_parts = scenario.level > OPERATING_LEVEL;
         let mut plane = ControlPlane::new(&world, scenario.seed);
         plane.open_session()?;
         plane.raise_level(scenario.level)?;

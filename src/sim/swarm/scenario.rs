@@ -72,6 +72,16 @@ pub(crate) enum Fault {
     },
     /// The machine is powered off, and the cloud lists it as stopped.
     StoppedMachine,
+    /// Someone switches the machine off and on, without a word to Navarch.
+    PowerCycle,
+    /// The same, but the GPU that has the machine's XIDs is exchanged meanwhile.
+    ExchangeGpu,
+    /// The scheduler loses Navarch's cordon, or an operator ends it there.
+    LostMark,
+    /// The site's health check drains a node for a cause that no repair in place removes.
+    SiteDrain {
+        lasts: u32,
+    },
     /// The agent is busy with something else, and starts no command.
     SlowAgent {
         lasts: u32,
@@ -129,6 +139,10 @@ pub(crate) enum Fault {
     EndlessJob,
     /// A machine's job ends now.
     JobEnds,
+    /// A machine's job ends now, and its scheduler lists it for five more minutes.
+    JobExits {
+        exit: Exit,
+    },
     /// A machine's job stops using its GPUs, so that only the workload system knows about it.
     CpuJob,
     /// A job starts on an idle machine, even on one that is out of service.
@@ -150,6 +164,15 @@ pub(crate) enum Fault {
     LeaderChange,
     /// A controller proposes to terminate a machine without a drain, as a bug in its planner would.
     WrongTermination,
+}
+
+/// How a job ends. An error is a crash if a failure has hit the job.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub(crate) enum Exit {
+    Error,
+    Success,
+    Cancellation,
 }
 
 /// An operator's command. A command with a duration (`lasts`) is undone after that time.

@@ -107,6 +107,40 @@ fn blind_agent_reboots_a_busy_machine_for_a_cleared_fault_only_if_it_counts_its_
 }
 
 #[test]
+#[cfg(debug_assertions)]
+fn invariants_about_faults_fail_if_the_rule_for_their_end_is_weakened() {
+    use navarch_fleet::JobRule;
+
+    let rules = [
+        (JobRule::Coverage, Invariant::FaultsStopWork),
+        (JobRule::Boot, Invariant::SoundMachinesStay),
+    ];
+    for ((rule, invariant), text) in
+        rules.into_iter().zip(documents(include_str!("scenarios/fault-ends.yaml")))
+    {
+        let run = || Swarm::default().run(&Scenario::from_yaml(text).unwrap()).unwrap().violation;
+        assert_eq!(run(), None);
+        assert_eq!(rule.while_removed(run).map(|one| one.invariant), Some(invariant));
+    }
+}
+
+#[test]
+#[cfg(debug_assertions)]
+fn invariants_about_restarts_fail_if_a_crashed_job_is_left_or_requeued_twice() {
+    let scenario = Scenario::from_yaml(include_str!("scenarios/crash.yaml")).unwrap();
+    let run = || Swarm::default().run(&scenario).unwrap().violation.map(|one| one.invariant);
+    assert_eq!(run(), None);
+    assert_eq!(
+        navarch_fleet::JobRule::SingleRestart.while_removed(run),
+        Some(Invariant::RestartsNeedFailure)
+    );
+    let ignored = Swarm::run_with(&scenario, &|world| {
+        world.ended.iter_mut().for_each(|one| one.requeues.clear())
+    });
+    assert_eq!(ignored.unwrap().violation.unwrap().invariant, Invariant::CrashedJobsRestart);
+}
+
+#[test]
 fn each_known_failure_still_violates_its_invariant() {
     let swarm = Swarm::default();
     for text in documents(KNOWN_FAILURES) {

@@ -175,15 +175,15 @@ async fn new_xids_in_the_kernel_log_are_reported() {
         results.filter(|check| check.check_name == "xid").count() > 0
     };
     script.until("the checks", watched).await;
-    // The agent needs time to open the log, because it reports only lines that are appended
-    // afterward.
-    Clock::system().sleep(Duration::from_millis(500)).await;
+    script.until("the earlier XID", |state| !reported_events(state).is_empty()).await;
     let line = "3,2,2,-;NVRM: Xid (PCI:0000:04:00): 94, pid=7, name=job, Contained: SM (0x1)\n";
     fs::OpenOptions::new().append(true).open(&log).unwrap().write_all(line.as_bytes()).unwrap();
-    script.until("the XID", |state| !reported_events(state).is_empty()).await;
+    script.until("the XID", |state| reported_events(state).len() > 1).await;
     agent.end().await;
     let state = script.lock();
-    let event = reported_events(&state)[0];
+    let [earlier, event] = reported_events(&state)[..] else { panic!("too many events") };
+    assert_eq!([&earlier.metrics["xid_code"], &earlier.metrics["earlier"]], ["79", "true"]);
+    assert!(!event.metrics.contains_key("earlier"));
     assert_eq!((event.gpu_index, &*event.gpu_uuid), (3, "GPU-fake-n1-3"));
     assert_eq!(event.metrics["xid_code"], "94");
     let checks = state.reports.iter().flat_map(|report| &report.results);
@@ -268,10 +268,12 @@ async fn ecc_errors_while_agent_was_stopped_are_reported_once() {
         let (gpus, state_dir) = (Arc::clone(&gpus) as Arc<dyn GpuSource>, Some(state_dir.clone()));
         AgentConfig { gpus, state_dir, ..AgentConfig::new("n1") }
     };
+    let metric_count =
+        |state: &State| reported_events(state).iter().map(|one| one.metrics.len()).sum::<usize>();
     // The agent sends any ECC events within about a second of its first health reports, so a short
     // wait is enough to detect unexpected events.
     for (errors, expected) in [
-        ((700, 2), &[][..]),
+        ((700, 2), &[("earlier", "true"), ("ecc_dbe_count", "2")][..]),
         ((712, 3), &[("ecc_dbe_count", "1"), ("ecc_sbe_count", "12")][..]),
         ((712, 3), &[][..]),
         // Lower counters simulate a driver reload.
@@ -283,11 +285,12 @@ async fn ecc_errors_while_agent_was_stopped_are_reported_once() {
         script
             .until("the checks", |state| state.reports.iter().any(|one| !one.results.is_empty()))
             .await;
-        script.until("the events", |state| reported_events(state).len() >= expected.len()).await;
+        script.until("the events", |state| metric_count(state) >= expected.len()).await;
         agent.end().await;
         let state = script.lock();
         let metrics = reported_events(&state).into_iter().flat_map(|event| &event.metrics);
-        let metrics: Vec<_> = metrics.map(|(name, value)| (&**name, &**value)).collect();
+        let mut metrics: Vec<_> = metrics.map(|(name, value)| (&**name, &**value)).collect();
+        metrics.sort_unstable();
         assert_eq!(metrics, expected, "{errors:?}");
     }
 }

@@ -8,7 +8,7 @@ use navarch_fleet::{FleetState, LogTime, Mode, Node, NodeState, shell_command};
 use navarch_proto::api::{Finding, FleetEvent, HealthStatus, NodeBrief, OperationInfo};
 
 use super::{
-    lines::{finding, log_time, relative_to},
+    lines::{breakers, finding, log_time, relative_to},
     operation::{later_steps, why_no_operation},
 };
 use crate::{durations::relative, sentences, shown_clauses::ShownClauses};
@@ -55,8 +55,8 @@ impl Facts<'_> {
             Some(info) => Some(self.doing(info, &mut clauses)),
             None => why_no_operation(fleet, node, now).map(|why| format!("nothing: {why}")),
         };
-        let breaker = self.findings.iter().find(|one| one.topic == "breaker");
-        let breaker = breaker.filter(|_| self.state.is_failed());
+        let open = fleet.stopped_by(node, now).filter(|_| self.state.is_failed());
+        let breaker = breakers(fleet, open.map(|(key, _)| key), now).pop();
         let doing = doing.or_else(|| Some(clauses.once(&breaker?.text)));
         let mut answers = Vec::from_iter(doing.map(|text| finding("doing", text)));
         answers.extend(

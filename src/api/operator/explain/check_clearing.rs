@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use navarch_agent_protocol::machine_checks::{
-    RELEASE_AFTER_MS, Rule, WARNING_LASTS_MS, built_in, check_custom_name,
+    Action, QUIET_MS, RELEASE_AFTER_MS, Rule, WARNING_LASTS_MS, built_in, check_custom_name,
 };
 use navarch_fleet::{ConditionClass, RepairAction};
 use navarch_proto::api::MachineChecks;
@@ -18,8 +18,8 @@ pub(super) fn clears(
     pool: &MachineChecks,
 ) -> String {
     let time = |ms| span(Duration::from_millis(ms));
-    let (window_ms, is_warning) =
-        (Rule::of(check, pool).window_ms, class == ConditionClass::Advisory);
+    let rule = Rule::of(check, pool);
+    let (window_ms, is_warning) = (rule.window_ms, class == ConditionClass::Advisory);
     let release = time(pool.release_after_ms.unwrap_or(RELEASE_AFTER_MS));
     let hold =
         format!("the node then stays unschedulable for up to {release} (`health.release_after`)");
@@ -27,6 +27,7 @@ pub(super) fn clears(
         && built_in(check).is_none()
         && (repair.is_some() || class == ConditionClass::Hold);
     let is_counter = built_in(check).is_some_and(|rule| rule.window_ms > 0);
+    let lasts = time(if is_warning { window_ms.max(WARNING_LASTS_MS) } else { window_ms });
     let passes = match check {
         "card-warning" => {
             "a day after the network card's last warning in the kernel log".to_owned()
@@ -44,19 +45,24 @@ pub(super) fn clears(
                 .to_owned()
         }
         "gpu-slowdown" => "when the check passes".to_owned(),
-        _ if is_counter && repair.is_some() => return counter("when the machine reboots", check),
+        _ if is_counter && repair.is_some() => {
+            return counter("with its repair, or with `navarch uncordon --clear-faults`", check);
+        }
+        // Only a first episode holds the node for a check that is meant to repair it.
+        _ if is_counter && class == ConditionClass::Hold && rule.action > Action::Hold => {
+            let quiet = time(window_ms.min(QUIET_MS));
+            counter(&format!("{quiet} after the check's counter last rose beyond its limit"), check)
+        }
         // Kernel log messages also fail the two memory checks, and the configured time window does
         // not apply to those failures.
         "memory-uncorrectable" | "memory-warning" => {
             let logged = if check == "memory-warning" { "a day" } else { "until the next boot" };
-            let lasts = time(if is_warning { window_ms.max(WARNING_LASTS_MS) } else { window_ms });
             format!(
                 "{lasts} after the error counter's last increase (a message in the kernel log \
                  lasts {logged})"
             )
         }
         _ if is_counter => {
-            let lasts = time(if is_warning { window_ms.max(WARNING_LASTS_MS) } else { window_ms });
             counter(&format!("{lasts} after the check's counter last rose beyond its limit"), check)
         }
         _ => "when the check passes".to_owned(),
@@ -89,9 +95,10 @@ mod tests {
             (
                 "port-flaps",
                 (Fault, replace),
-                "when the machine reboots, or if `health.checks.port-flaps.limit`",
+                "with its repair, or with `navarch uncordon --clear-faults`, or if `health.checks",
                 "increase",
             ),
+            ("port-flaps-daily", (Hold, None), "60 min after the check's counter last", held),
             ("port-flaps", (Hold, None), "5 min after the check's counter last rose", held),
             (
                 "port-recoveries",

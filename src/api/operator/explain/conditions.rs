@@ -173,6 +173,14 @@ fn clears(fleet: &FleetState, node: &Node, one: &Condition) -> String {
         (ConditionSource::Event, _) if one.is_wrong_values() => {
             format!("only with `navarch uncordon {} --clear-faults`", node.id)
         }
+        (ConditionSource::Event, _) if one.is_heat() => {
+            "ten minutes after the GPU was last reported as too hot".to_owned()
+        }
+        (ConditionSource::Event, _) if one.outlasts_boots() && fleet.tracks_parts() => format!(
+            "when its part is exchanged or its host repaired, or with `navarch uncordon {} \
+             --clear-faults`; a boot is not enough",
+            node.id
+        ),
         (ConditionSource::Event, ConditionClass::Advisory | ConditionClass::Hold) => {
             "with a health report that no longer has this event".to_owned()
         }

@@ -236,7 +236,8 @@ async fn brief_names_each_fault_and_reason_once_and_begins_with_the_answers() {
 async fn job_explanation_has_the_problems_of_its_node_only_while_its_incident_is_open() {
     let store = fleet();
     let problems = || {
-        let explained = job::explain(&store.view().fleet, "17", store.log_time()).unwrap();
+        let explained =
+            job::explain(&store.view().fleet, "17", &Ok(Vec::new()), store.log_time()).unwrap();
         explained.findings.iter().filter(|one| one.topic == "problem").count()
     };
     (0..2).for_each(|_| fail_check(&store));
@@ -255,4 +256,36 @@ async fn job_explanation_has_the_problems_of_its_node_only_while_its_incident_is
     (0..3).for_each(|_| _ = accept(&store, Kind::RecordVerdict(healthy.clone())));
     (0..2).for_each(|_| fail_check(&store));
     assert_eq!(problems(), 0, "a later fault does not concern the job");
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn job_without_a_record_is_explained_by_the_xids_of_its_own_gpus() {
+    let store = fleet();
+    let (node_id, verdict) = ("n".to_owned(), HealthStatus::Healthy.into());
+    let (kind, started_at) = (navarch_proto::api::HealthEventType::Xid.into(), store.log_time());
+    let xid =
+        navarch_proto::fleet::ReportedEvent { kind, code: 31, gpu_index: 1, ..Default::default() };
+    let reported =
+        RecordVerdict { node_id, verdict, reported_events: vec![xid], ..RecordVerdict::default() };
+    accept(&store, Kind::RecordVerdict(RecordVerdict { node_incarnation: 1, ..reported }));
+    for (gpus, age_ms, verdict) in [
+        (Some(vec![1]), 60_000, "its own code has caused an XID"),
+        (Some(vec![0]), 60_000, "its nodes had no fault"),
+        (None, 60_000, "its nodes had no fault, but have logged an XID"),
+        (Some(vec![1]), 0, "its nodes had no fault, but have logged an XID"),
+    ] {
+        let job = navarch_fleet::KnownJob {
+            record: JobRecord { id: "job 4".to_owned(), ..JobRecord::default() },
+            state: "is running".to_owned(),
+            started_at: Some(started_at.minus_ms(age_ms)),
+            nodes: vec![("n".to_owned(), gpus)],
+            ..Default::default()
+        };
+        let explained =
+            job::explain(&store.view().fleet, "4", &Ok(vec![job]), store.log_time()).unwrap();
+        assert_eq!(explained.summary, format!("job 4 is running; {verdict}"));
+    }
+    let unasked =
+        job::explain(&store.view().fleet, "4", &Err("no answer".to_owned()), store.log_time());
+    assert!(unasked.unwrap_err().message().ends_with("could not be asked: no answer"));
 }

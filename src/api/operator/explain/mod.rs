@@ -1,4 +1,5 @@
-//! Explains the state of a pool, node, instance or job. Any replica can respond.
+//! Explains the state of a pool, node, instance or job. Any replica can respond, but only the leader knows the
+//! jobs that have no record.
 
 mod brief;
 mod check_clearing;
@@ -46,7 +47,7 @@ pub(crate) async fn explain(
         }
         "node" => node::explain(fleet, id, &call.api.liveness, now),
         "instance" => instance::explain(fleet, id, now),
-        "job" => job::explain(fleet, id, now),
+        "job" => job::explain(fleet, id, &job::find(&call, fleet, id).await, now),
         _ => Err(Status::invalid_argument(format!(
             "{:?} is not a valid subject; use pool/NAME, node/ID, instance/ID or job/ID",
             request.subject

@@ -1,5 +1,7 @@
 use navarch_analysis::{conditions_info, dead_work_permission, dispute, holds_info, node_problems};
-use navarch_fleet::{BreakerKey, FleetState, Liveness, LogTime, Node, NodeState, SchedulingState};
+use navarch_fleet::{
+    BreakerKey, FleetState, Liveness, LogTime, Node, NodeState, SchedulingState, describe_job,
+};
 use navarch_proto::api::{
     DecidingEvent, ExplainResponse, Finding, HealthEventType, HealthStatus, NodeBrief, NodeStatus,
 };
@@ -123,7 +125,11 @@ fn why(fleet: &FleetState, node: &Node, is_overdue: bool, now: LogTime) -> Strin
             "its agent has not confirmed the restored snapshot's record, which may lack a fault"
                 .to_owned()
         });
+        let kept = fleet
+            .kept_for(node)
+            .map(|job| format!("for {}, which has lost a node", describe_job(job)));
         outage
+            .or(kept)
             .or(operation)
             .or(condition)
             .or(hold)

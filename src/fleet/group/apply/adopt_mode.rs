@@ -118,6 +118,7 @@ fn required_mode(kind: &Kind) -> RequiredMode {
         | Kind::RecordLocations(_)
         | Kind::RecordJobResults(_)
         | Kind::RecordJobs(_)
+        | Kind::RecordClaims(_)
         | Kind::ReopenDrain(_) | Kind::AnnotateIncident(_)
         | Kind::RecordEvidence(_) | Kind::RecordSilence(_)
         | Kind::ChangeRollout(_)

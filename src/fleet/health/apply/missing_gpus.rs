@@ -1,13 +1,15 @@
-//! Detects machines with fewer GPUs than their provider specifies, which would fail full-node jobs.
-//! Does nothing at level 0.
+//! Detects machines with fewer GPUs than their provider specifies or than they had before, which would
+//! fail full-node jobs. Does nothing at level 0.
 
-use navarch_proto::api::DecidingEvent;
+use navarch_proto::{api::DecidingEvent, fleet::NodeInventory};
 
 use super::reports;
 use crate::{
     event::Context,
+    health::condition::Condition,
     ids::NodeId,
-    node::model::Node,
+    node::{inventory, model::Node},
+    operation::apply::lifecycle::edit,
     replay::{self, feature::Feature},
     state::FleetState,
 };
@@ -21,7 +23,8 @@ pub(crate) const RULE: &str = "gpu-count";
 pub(crate) fn check(state: &mut FleetState, context: &mut Context<'_>, id: &NodeId) {
     let Some(node) = state.nodes.get(id.as_str()).cloned() else { return };
     let instance = node.instance_id.as_ref().and_then(|id| state.instances.get(id.as_str()));
-    let expected = instance.map_or(0, |instance| instance.gpu_count);
+    let launched_with = instance.map_or(0, |instance| instance.gpu_count);
+    let expected = launched_with.max(state.earlier_gpus(&node));
     let found = node.gpu_count;
     if state.has_operations() && found >= expected {
         return reports::record_at_registration(state, context, &node, RULE, None);
@@ -30,8 +33,21 @@ pub(crate) fn check(state: &mut FleetState, context: &mut Context<'_>, id: &Node
     if !state.supports(Feature::GpuRecords) || found == 0 || found >= expected || is_known {
         return;
     }
-    let reason = format!("{found} of {expected} expected GPUs found");
+    let source = if expected > launched_with { "; the machine had them earlier" } else { "" };
+    let reason = format!("{found} of {expected} expected GPUs found{source}");
     latch(state, context, &node, RULE, &reason, None);
+}
+
+/// Stops expecting the GPUs that a node had earlier, once an operator has cleared that fault.
+pub(crate) fn accept(state: &mut FleetState, id: &str) {
+    let is_cleared = |one: &Condition| *one.rule == *RULE && one.overridden_at.is_some();
+    let node = state.nodes.get(id).filter(|node| node.conditions().iter().any(is_cleared));
+    let Some(node) = node.filter(|_| state.tracks_parts()) else { return };
+    let launched_with = state.instance_of(node).map_or(0, |instance| instance.gpu_count);
+    let is_whole = node.gpu_count >= launched_with;
+    let listed = NodeInventory { missing: Vec::new(), ..node.inventory() };
+    state.nodes.update(id, |node| node.inventory = inventory::pack(listed).into());
+    edit(state, id, |lifecycle| lifecycle.conditions.retain(|one| !is_whole || !is_cleared(one)));
 }
 
 /// Marks a node unhealthy, until the verdict is cleared, for a problem found at registration.

@@ -1,5 +1,5 @@
 //! GPU quarantine. For a week, a new machine is rejected if it has a GPU from a machine that failed
-//! as unhealthy.
+//! as unhealthy. A faulty GPU that leaves its machine in another way is remembered for longer.
 
 use std::sync::Arc;
 
@@ -11,8 +11,11 @@ use navarch_proto::{
 use super::{gpu_records, missing_gpus};
 use crate::{
     event::Context,
-    health::quarantined_gpu::{Quarantine, QuarantinedGpu},
-    ids::NodeId,
+    health::{
+        condition::Condition,
+        quarantined_gpu::{Quarantine, QuarantinedGpu},
+    },
+    ids::{NodeId, PoolName},
     instance::{
         apply::fail_instance,
         model::Instance,
@@ -24,9 +27,55 @@ use crate::{
     replay::feature::Feature,
     state::FleetState,
     text::stored,
-    time::LogTime,
+    time::{DAY_MS, LogTime},
     wording::wording,
 };
+
+/// The name of the condition for a GPU that has been faulty in another machine.
+pub(super) const QUARANTINE_RULE: &str = "quarantined-gpu";
+/// How long a faulty GPU is remembered after it has left its machine, as for a shelf of spare parts.
+const REMOVED_MS: u64 = 90 * DAY_MS;
+
+/// Quarantines the GPUs that leave a node with a fault that no boot ends.
+pub(crate) fn keep_faults(
+    state: &mut FleetState,
+    context: &Context<'_>,
+    node: &Node,
+    leaves: impl Fn(&str) -> bool,
+) {
+    for fault in node.faults().filter(|fault| fault.outlasts_boots()) {
+        let uuid = state.gpu_of(node, fault.event.as_deref());
+        if *uuid != *node.id.as_str() && leaves(&uuid) {
+            let gpu = QuarantinedGpu {
+                instance_id: node.instance_id.as_ref().map_or("", |id| id.as_str()).into(),
+                reason: stored(&describe(node, fault), MAX_REASON_BYTES),
+                at: Some(context.now),
+                until: context.now.plus_ms(REMOVED_MS),
+            };
+            let reason = Arc::clone(&gpu.reason);
+            add(state, context, (&uuid, &node.id), &reason, (gpu, node.pool.clone()));
+        }
+    }
+}
+
+/// Describes a GPU's fault for a reader who has met the GPU in another machine.
+pub(super) fn describe(node: &Node, fault: &Condition) -> String {
+    format!("on node {}: {}", node.id, fault.description())
+}
+
+fn add(
+    state: &mut FleetState,
+    context: &Context<'_>,
+    (uuid, node): (&str, &NodeId),
+    reason: &str,
+    (gpu, pool): (QuarantinedGpu, Option<PoolName>),
+) {
+    let kind = GpuIncidentKind::Quarantined;
+    gpu_records::record_incident(state, context, uuid, kind, node.as_str(), reason);
+    if state.quarantined_gpus.len() < MAX_QUARANTINED_GPUS {
+        state.quarantined_gpus.insert(Arc::from(uuid), Quarantine { gpu, pool });
+    }
+}
 
 /// Quarantines the GPUs of an instance's node, except those that another live node also reports.
 pub(crate) fn remember(
@@ -61,20 +110,8 @@ pub(crate) fn quarantine(
     let pool = state.supports(Feature::GpuRecords).then(|| instance.pool.clone());
     let Some(node_id) = &instance.node_id else { return };
     for uuid in uuids {
-        if is_shared(state, node_id, &uuid) {
-            continue;
-        }
-        gpu_records::record_incident(
-            state,
-            context,
-            uuid.as_str(),
-            GpuIncidentKind::Quarantined,
-            node_id.as_str(),
-            reason,
-        );
-        if state.quarantined_gpus.len() < MAX_QUARANTINED_GPUS {
-            let quarantine = Quarantine { gpu: gpu.clone(), pool: pool.clone() };
-            state.quarantined_gpus.insert(Arc::from(uuid), quarantine);
+        if !is_shared(state, node_id, &uuid) {
+            add(state, context, (&uuid, node_id), reason, (gpu.clone(), pool.clone()));
         }
     }
 }
@@ -102,14 +139,7 @@ pub(crate) fn refuse(state: &mut FleetState, context: &mut Context<'_>, id: &str
         let action = RepairAction::RepairHost.name().to_owned();
         let event =
             DecidingEvent { gpu_index: -1, gpu_uuid: uuid, action, ..DecidingEvent::default() };
-        return missing_gpus::latch(
-            state,
-            context,
-            &node,
-            "quarantined-gpu",
-            &reason,
-            Some(&event),
-        );
+        return missing_gpus::latch(state, context, &node, QUARANTINE_RULE, &reason, Some(&event));
     }
     if state.supports(Feature::ObserveMode) && state.is_observed(&instance) {
         return;

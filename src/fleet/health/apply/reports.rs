@@ -8,10 +8,12 @@ use navarch_proto::{
 };
 use navarch_util::truncated;
 
+use super::repaired;
 use crate::{
     event::{Context, Event, EventKind, Subject},
     health::{
         condition::{Condition, ConditionClass, ConditionSource},
+        ending::{Evidence, Exchanged},
         model::{Health, HealthFinding, kept_event, verdict_word},
     },
     instance::apply::launch_failures,
@@ -44,13 +46,18 @@ pub(crate) fn record(
     let lists_checks = proposal.checks() != HealthStatus::Unknown
         || seen.iter().any(|one| one.source == ConditionSource::Check);
     let verdict = verdict(proposal, &seen, state, now);
-    let seen: Vec<Condition> =
+    let mut seen: Vec<Condition> =
         seen.into_iter().map(|one| with_past(state, node, one, now)).collect();
     let follows_repair = follows_repair(state, node);
-    if lists_checks
-        && seen.iter().all(|one| one.class == ConditionClass::Advisory && !one.is_unknown)
-    {
-        drop_repaired_by_others(state, node);
+    if state.tracks_parts() {
+        seen.iter_mut().for_each(|one| repaired::note_return(state, node, one));
+    }
+    match (lists_checks, state.nodes.get(id).cloned()) {
+        (true, Some(node)) if state.tracks_parts() => {
+            repaired::after_boot(state, context, &node, &seen);
+        }
+        (true, _) => replay::faults::after_boot(state, node, &seen),
+        (false, _) => {}
     }
     if let Some(facts) = &proposal.machine_facts {
         let facts = state.texts.share(truncated(facts, machine_facts::MAX_BYTES));
@@ -67,11 +74,13 @@ pub(crate) fn record(
                 ConditionClass::Interruption => {
                     proposal.lists_notices && known.source != ConditionSource::Provider
                 }
-                ConditionClass::Hold if known.is_wrong_values() => false,
+                ConditionClass::Hold if known.is_wrong_values() || known.is_heat() => false,
                 ConditionClass::Advisory | ConditionClass::Hold => lists_checks,
-                ConditionClass::Fault => lists_checks && known.source == ConditionSource::Check,
+                ConditionClass::Fault => lists_checks && known.is_ended_by(Evidence::Reading),
             };
-            !is_listed || seen.iter().any(|one| one.is_same(known))
+            let has_left = proposal.exchanged_cards.iter().any(|card| **card == *known.card)
+                && known.is_ended_by(Evidence::Exchange(Exchanged::Part));
+            !(is_listed || has_left) || seen.iter().any(|one| one.is_same(known))
         });
         seen.into_iter().for_each(|one| merge(lifecycle, one));
         let verifies = lifecycle.operation.as_mut().filter(|_| follows_repair);
@@ -87,13 +96,6 @@ pub(crate) fn record(
         });
         conclude(state, context, node);
     }
-}
-
-/// Ends the faults of earlier boots after a clear report, if Navarch may not repair the node itself.
-fn drop_repaired_by_others(state: &mut FleetState, node: &Node) {
-    let left = node.conditions().iter().filter(|one| !state.is_repaired_by_others(node, one));
-    let left = left.cloned().collect();
-    edit(state, node.id.as_str(), |lifecycle| lifecycle.conditions = left);
 }
 
 /// Returns whether a report shows the node as it is after its repair. After a host repair, the
@@ -232,6 +234,7 @@ fn condition(observation: &Observation, is_listed: bool, now: LogTime) -> Option
         is_unknown: observation.status() == HealthStatus::Unknown,
         is_reboot: observation.is_reboot,
         component: stored(&observation.component, MAX_ID_BYTES),
+        card: stored(&observation.card, MAX_ID_BYTES),
         repair: RepairAction::named(&observation.repair),
         window_end: LogTime::optional(observation.window_end_ms),
         ..Condition::new(
@@ -286,6 +289,11 @@ pub(crate) fn merge(lifecycle: &mut Lifecycle, seen: Condition) {
         (_, ConditionClass::Advisory | ConditionClass::Hold) => {
             (known.message, known.is_unknown) = (seen.message, seen.is_unknown);
             known.repair = seen.repair;
+            known.last_seen = if known.is_heat() { seen.last_seen } else { known.last_seen };
+        }
+        // The fault is no longer one that a reset may have repaired.
+        _ if known.is_earlier() && !seen.is_earlier() => {
+            *known = Condition { tried: known.tried.max(seen.tried), ..seen };
         }
         _ => {
             (known.last_seen, known.count) = (seen.last_seen, known.count.saturating_add(1));

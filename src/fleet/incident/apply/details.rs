@@ -14,7 +14,7 @@ use crate::{
     },
     limits::{MAX_EVENT_MESSAGE_BYTES, MAX_INCIDENT_FAULTS},
     node::{model::Node, scheduling_state::SchedulingState},
-    operation::{model::Step, repairs::gpu_of},
+    operation::model::Step,
     state::FleetState,
     time::LogTime,
 };
@@ -105,7 +105,7 @@ fn add_faults(state: &FleetState, incident: &mut Incident, node: &Node) {
             && one.holds(&state.settings, state.log_time)
     };
     for condition in node.conditions().iter().filter(is_listed) {
-        let key = gpu_of(node, condition.event.as_deref());
+        let key = state.gpu_of(node, condition.event.as_deref());
         let fault = IncidentFault {
             name: fault_name(condition),
             message: truncated(&condition.message, MAX_EVENT_MESSAGE_BYTES).to_owned(),

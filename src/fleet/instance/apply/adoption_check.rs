@@ -75,6 +75,11 @@ fn check_node(state: &FleetState, id: &str) -> Result<(), Refusal> {
             "node {id} is lost, so the pool would replace its machine; start its agent first"
         ));
     }
+    if let Some(uuid) = quarantined_gpus::quarantined(state, node, state.log_time()) {
+        return refuse(format!(
+            "GPU {uuid} of node {id} is in quarantine; if it is healthy, run `navarch gpu forgive {uuid}` first"
+        ));
+    }
     if node.health.latched {
         return refuse(format!(
             "node {id} is unhealthy, so the pool would replace its machine; repair it and run `navarch uncordon {id}` first"
@@ -83,12 +88,7 @@ fn check_node(state: &FleetState, id: &str) -> Result<(), Refusal> {
     if matches!(node.scheduling_state, SchedulingState::Draining(_)) {
         return refuse(format!("node {id} is draining; run `navarch uncordon {id}` first"));
     }
-    match quarantined_gpus::quarantined(state, node, state.log_time()) {
-        None => Ok(()),
-        Some(uuid) => refuse(format!(
-            "GPU {uuid} of node {id} is in quarantine; if it is healthy, run `navarch gpu forgive {uuid}` first"
-        )),
-    }
+    Ok(())
 }
 
 /// Returns the target after adoption. It rises unless the machine fills a vacancy, so that no

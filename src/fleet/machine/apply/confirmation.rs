@@ -19,7 +19,6 @@ use crate::{
         codec::from_condition,
         hold::{HoldOwner, OperatorHold},
         lifecycle::Lifecycle,
-        model::OperationId,
     },
     outcome::Refusal,
     proposal::shared,
@@ -76,23 +75,57 @@ pub(crate) fn confirm(
     let node = shared::node(state, &proposal.node_id)?;
     let id = node.id.as_str();
     let key = |one: Option<NodeVersion>| one.map(|one| (one.restored_ms, one.number, one.revision));
-    let memo = proposal.memo.as_ref().filter(|_| !node.is_gone());
+    let memo = proposal.memo.clone().filter(|_| !node.is_gone());
+    let memo = memo.map(|memo| without_exchanged(memo, &node));
+    let memo = memo.as_ref();
     let record = node.unconfirmed.as_deref();
     let newer = memo.zip(record).filter(|(memo, own)| key(own.version) <= key(memo.version));
     state.nodes.update(id, |node| node.unconfirmed = None);
     if let Some((memo, record)) = newer {
         catch_up(state, &node, memo, LogTime::from_ms(record.snapshot_ms));
     } else if let Some(memo) = memo.filter(|_| record.is_none()) {
-        // The record has been in use since the restore, so the memo can only add faults.
-        edit(state, id, |lifecycle| add_conditions(lifecycle, memo, context.now));
+        add_to_used_record(state, &node, memo);
     }
     follow_conditions(state, context, &node);
     // A node that was silent throughout adopt mode may have been cordoned as lost after its last memo.
-    let was_silent = memo.is_some() && record.is_none_or(|one| one.resumed_ms > 0);
+    let was_silent = memo.is_some_and(|memo| predates_restore(state, memo))
+        && record.is_none_or(|one| one.resumed_ms > 0);
     if record.is_some() || was_silent {
         announce(state, context, &node, was_silent || newer.is_some_and(|(memo, _)| memo.was_out));
     }
     Ok(shared::accepted_node(state, id))
+}
+
+/// Removes the faults of the GPUs that have been exchanged since the memo was written.
+fn without_exchanged(mut memo: NodeMemo, node: &Node) -> NodeMemo {
+    let inventory = node.inventory();
+    let gpus = [inventory.gpus, inventory.missing].concat();
+    if memo.boot_id != node.boot_id() && !gpus.is_empty() {
+        memo.conditions.retain(|one| {
+            let uuid = one.event.as_ref().map_or("", |event| &event.gpu_uuid);
+            uuid.is_empty() || gpus.iter().any(|gpu| gpu.uuid == uuid)
+        });
+    }
+    memo
+}
+
+fn predates_restore(state: &FleetState, memo: &NodeMemo) -> bool {
+    memo.version.is_some_and(|one| one.restored_ms < state.restored_ms)
+}
+
+/// Adds a memo to a record that is in use: the node has registered after the end of adopt mode, or
+/// after `navarch node forget`. That command ends a cordon, but no fault.
+fn add_to_used_record(state: &mut FleetState, node: &Node, memo: &NodeMemo) {
+    let (now, keeps_hold) = (state.log_time, predates_restore(state, memo));
+    edit(state, node.id.as_str(), |lifecycle| {
+        add_conditions(lifecycle, memo, now);
+        if !memo.boot_id.is_empty() && memo.boot_id != node.boot_id() {
+            lifecycle.rebooted_at = lifecycle.rebooted_at.or(Some(node.registered_at));
+        }
+        if keeps_hold && lifecycle.hold.is_none() {
+            catch_up_hold(lifecycle, memo, lifecycle.released_at.unwrap_or_default(), now);
+        }
+    });
 }
 
 /// Replaces what the snapshot says of a node with its agent's later memo. What has happened since the
@@ -120,10 +153,6 @@ fn catch_up(state: &mut FleetState, node: &Node, memo: &NodeMemo, snapshot_at: L
             boot_id.clone_into(&mut all.metadata.get_or_insert_default().boot_id);
             record.inventory = inventory::pack(all).into();
         }
-        // The scheduler may have lost the cordon in between, which is then no operator's resume.
-        if memo.was_out {
-            record.scheduler = record.scheduler.as_ref().and_then(|one| one.after_change(true));
-        }
     });
 }
 
@@ -149,6 +178,7 @@ fn bounded(one: Condition, now: LogTime) -> Condition {
         rule: stored(&one.rule, MAX_REASON_BYTES),
         message: stored(&one.message, MAX_REASON_BYTES),
         component: stored(&one.component, MAX_ID_BYTES),
+        card: stored(&one.card, MAX_ID_BYTES),
         event: one.event.as_deref().map(|event| Arc::new(kept_event(event, now))),
         first_seen: one.first_seen.min(now),
         last_seen: one.last_seen.min(now),
@@ -177,10 +207,9 @@ fn catch_up_hold(lifecycle: &mut Lifecycle, memo: &NodeMemo, snapshot_at: LogTim
         (None, Some(later)) if snapshot_at.as_ms() < later.since_ms => {
             let since = LogTime::from_ms(later.since_ms).min(now);
             let hold = OperatorHold::cordon(&later.actor, &later.reason, since);
-            // A failed attempt stays a problem, although its record is lost and its ID may be used again.
-            let is_attempt = (later.operation_id, later.rollout_id) != (0, 0);
-            let owner =
-                if is_attempt { HoldOwner::Operation(OperationId(u64::MAX)) } else { hold.owner };
+            let is_attempt =
+                (later.operation_id, later.rollout_id) != (0, 0) || later.is_of_lost_attempt;
+            let owner = if is_attempt { HoldOwner::LostAttempt } else { hold.owner };
             lifecycle.hold =
                 Some(OperatorHold { until: LogTime::optional(later.until_ms), owner, ..hold });
         }

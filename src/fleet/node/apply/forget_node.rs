@@ -2,6 +2,7 @@ use navarch_proto::fleet::{Accepted, ForgetNode, RemoveNodes};
 
 use crate::{
     event::{Context, Event, EventKind, Subject},
+    health::apply::quarantined_gpus,
     incident::apply::follow,
     limits::MAX_REFRESHED,
     node::{model::status_word, scheduling_state::SchedulingState},
@@ -89,6 +90,9 @@ pub(crate) fn remove(state: &mut FleetState, context: &mut Context<'_>, id: &str
     let Some(node) = state.nodes.get(id).cloned() else {
         return;
     };
+    if state.tracks_parts() && node.instance_id.is_none() {
+        quarantined_gpus::keep_faults(state, context, &node, |_| true);
+    }
     state.nodes.remove(id);
     state.histories.remove(id);
     state.commands.remove_node(id);

@@ -10,7 +10,7 @@ use crate::{
     access::apply::join_token,
     event::{Context, Event, EventKind, Subject},
     health::{
-        apply::{gpu_records, missing_gpus},
+        apply::{gpu_records, missing_gpus, parts},
         model::Health,
     },
     ids::{NodeId, NodeNumber, PoolName, Revision, check_text},
@@ -68,11 +68,11 @@ pub(crate) fn apply(
         .transpose()?;
     let instance = matching::find(state, &request, known.as_deref());
     check_instance(&id, instance.as_deref(), known.as_deref(), state.level())?;
-    let earlier = state.nodes.get(id.as_str()).filter(|node| !node.is_gone());
+    let earlier = state.nodes.get(id.as_str()).filter(|node| !node.is_gone()).cloned();
     let registration = Registration {
         gpu_count: u32::try_from(request.gpus.len()).unwrap_or(u32::MAX),
         has_location: label(&request, TOPOLOGY_LABEL).or(label(&request, NVLINK_LABEL)).is_some(),
-        inventory: take_inventory(&mut request, earlier.map(|node| node.inventory())),
+        inventory: take_inventory(&mut request, earlier.as_deref(), state.level()),
         request,
         request_id: proposal.request_id,
         drops_secret: proposal.drops_secret,
@@ -88,6 +88,9 @@ pub(crate) fn apply(
             }
             refresh(registration, &node, state, context);
             topology::apply::follow_agent(state, context, id.as_str());
+            if let Some(earlier) = earlier {
+                parts::follow(state, context, &earlier);
+            }
             missing_gpus::check(state, context, &id);
             gpu_records::record_moves(state, context, &id);
             Ok(shared::accepted_node(state, id.as_str()))
@@ -149,11 +152,20 @@ struct Registration {
 }
 
 /// Removes the GPUs and metadata from the request and packs them.
-fn take_inventory(request: &mut RegisterNodeRequest, earlier: Option<NodeInventory>) -> Vec<u8> {
+fn take_inventory(
+    request: &mut RegisterNodeRequest,
+    earlier: Option<&Node>,
+    level: u32,
+) -> Vec<u8> {
     let gpus = std::mem::take(&mut request.gpus);
     let metadata = request.metadata.take();
     let mut current = NodeInventory { gpus, metadata, ..NodeInventory::default() };
-    inventory::keep_identities(&mut current, earlier.unwrap_or_default());
+    inventory::keep_identities(&mut current, earlier.map_or_default(Node::inventory), level);
+    // A machine that was resized has as many GPUs as its new type.
+    let is_resized = |node: &Node| *node.instance_type != *request.instance_type;
+    if Feature::Parts.is_in(level) && earlier.is_some_and(is_resized) {
+        current.missing.clear();
+    }
     inventory::pack(current)
 }
 
@@ -182,16 +194,18 @@ fn create(
         .change("status", "", "active");
     context.emit(event);
     node.awaits_preflight = registration.instance.is_none() && state.checks_new_member(&node);
-    let (id, accepted) = (node.id.clone(), shared::accepted_of(&node));
+    let id = node.id.clone();
     state.nodes.insert(node);
     join_token::use_once(state, context);
     gpu_records::record_moves(state, context, &id);
-    if !registration.has_location && registration.instance.is_none() {
-        return Ok(accepted);
+    if registration.has_location || registration.instance.is_some() {
+        topology::apply::follow_agent(state, context, id.as_str());
     }
-    topology::apply::follow_agent(state, context, id.as_str());
-    if let Some(instance) = registration.instance {
-        matching::join(state, context, &id, &instance);
+    match registration.instance {
+        Some(instance) => matching::join(state, context, &id, &instance),
+        // In adopt mode, the machine may only lack the record of its instance.
+        None if state.adoption.is_none() => parts::recognize(state, context, id.as_str(), &[]),
+        None => {}
     }
     Ok(shared::accepted_node(state, id.as_str()))
 }

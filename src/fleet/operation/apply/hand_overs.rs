@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     event::Context,
-    health::condition::{Condition, ConditionSource},
+    health::condition::Condition,
     instance::apply::fail_instance,
     node::model::Node,
     operation::{
@@ -16,10 +16,9 @@ use crate::{
         hand_over::ReplaceMethod,
         model::{Cause, OperationState, Step, StepResult},
         need::Need,
-        repair_action::RepairAction,
     },
     outcome::Refusal,
-    replay::feature::Feature,
+    replay,
     scheduler::apply::jobs,
     state::FleetState,
 };
@@ -105,19 +104,11 @@ pub(super) fn follow_step(
         }
         _ => return,
     };
-    let has_effects = state.supports(Feature::Effects);
-    // A boot during maintenance need not be the repair that a provider or a controller was asked for.
-    let is_in_doubt =
-        has_effects && operation.is_bound_to_owner() && node.maintenance_since().is_some();
+    let left = (next == Step::Verify && !state.tracks_parts())
+        .then(|| replay::faults::after_hand_over(state, node, operation));
     edit(state, id, |lifecycle| {
-        if next == Step::Verify {
-            // An agent can report a fault in the same millisecond in which it registers.
-            let new_from = lifecycle.rebooted_at.unwrap_or_default().plus_ms((!has_effects).into());
-            lifecycle.conditions.retain(|one| {
-                one.source != ConditionSource::Event
-                    || one.last_seen >= new_from
-                    || (is_in_doubt && one.least_repair() > RepairAction::Reboot)
-            });
+        if let Some(left) = left {
+            lifecycle.conditions = left;
         }
         let Some(operation) = &mut lifecycle.operation else { return };
         operation.plan = vec![next];

@@ -11,7 +11,11 @@ use super::{
 };
 use crate::{
     event::{Context, EventKind},
-    health::condition::{Condition, ConditionClass, ConditionSource},
+    health::{
+        apply::missing_gpus,
+        condition::{Condition, ConditionClass, ConditionSource},
+        ending::Evidence,
+    },
     machine::apply::confirmation,
     node::{
         apply::{command_records, commands, scheduling},
@@ -155,6 +159,7 @@ pub(crate) fn uncordon(
     edit(state, id, |lifecycle| release(lifecycle, now));
     if !keep_verdict {
         edit(state, id, |lifecycle| dismiss(lifecycle, is_meant, now));
+        missing_gpus::accept(state, id);
         let message = format!("{} uncordoned the node", context.actor);
         rollout_turns::leave_out(state, context, &node, &message);
         operations::finish(state, context, id, OperationState::Canceled, &message);
@@ -190,7 +195,7 @@ fn check_uncordon(state: &FleetState, node: &Node, clears: bool) -> Result<(), R
 /// Removes the selected conditions that came from one-off events. Other selected conditions would
 /// be reported again, so they are marked as overridden until they clear.
 fn dismiss(lifecycle: &mut Lifecycle, is_selected: impl Fn(&Condition) -> bool, now: LogTime) {
-    lifecycle.conditions.retain(|one| one.source != ConditionSource::Event || !is_selected(one));
+    lifecycle.conditions.retain(|one| !one.is_ended_by(Evidence::Cleared) || !is_selected(one));
     for condition in lifecycle.conditions.iter_mut().filter(|one| is_selected(one)) {
         condition.overridden_at = Some(now);
     }
@@ -207,6 +212,7 @@ pub(crate) fn clear_rule(
     let (id, now) = (node.id.as_str(), context.now);
     let is_selected = |one: &Condition| *one.rule == *rule && one.class != ConditionClass::Advisory;
     edit(state, id, |lifecycle| dismiss(lifecycle, is_selected, now));
+    missing_gpus::accept(state, id);
     let is_sound = state.nodes.get(id).is_some_and(|node| node.faults().next().is_none());
     if is_sound
         && node

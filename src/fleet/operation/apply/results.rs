@@ -13,8 +13,8 @@ use super::{
 use crate::{
     event::{Context, EventKind},
     health::{
-        apply::gpu_records,
-        condition::{Condition, ConditionClass, ConditionSource},
+        apply::{gpu_records, repaired},
+        condition::{Condition, ConditionSource},
     },
     incident::apply::repairs,
     limits::{MAX_FINISHED_STEPS, MAX_REASON_BYTES},
@@ -27,9 +27,8 @@ use crate::{
         lifecycle::Lifecycle,
         model::{Cause, FinishedStep, Operation, OperationState, Step, StepResult},
         repair_action::RepairAction,
-        repairs::gpu_of,
     },
-    replay::feature::Feature,
+    replay::{self, feature::Feature},
     scheduler::apply::{jobs, record_scheduler_nodes},
     state::FleetState,
     text::stored,
@@ -123,9 +122,19 @@ impl CommandEnd<'_> {
             _ if self.command.is_by_provider() && action == RepairAction::Reboot => return None,
             _ => GpuIncidentKind::RepairFailed,
         };
-        let key =
-            |fault: &Condition| state.gpu_record_key(node, gpu_of(node, fault.event.as_deref()));
-        let gpus: BTreeSet<Arc<str>> = node.faults().map(key).collect();
+        let key = |fault: &Condition| {
+            state.gpu_record_key(node, state.gpu_of(node, fault.event.as_deref()))
+        };
+        // A repair that is too weak for a fault has neither repaired its GPU nor failed for it.
+        let ended = repaired::ended_by_step(state, node, None);
+        let is_left = |fault: &Condition| {
+            kind == GpuIncidentKind::Repaired
+                && state.tracks_parts()
+                && fault.source == ConditionSource::Event
+                && !ended.contains(&fault)
+        };
+        let first = node.faults().map(key).min();
+        let gpus: BTreeSet<Arc<str>> = node.faults().filter(|one| !is_left(one)).map(key).collect();
         let is_in_incident = repairs::record(state, node, result, &gpus);
         for gpu in gpus.iter().filter(|_| !is_in_incident) {
             gpu_records::record_incident(
@@ -137,7 +146,7 @@ impl CommandEnd<'_> {
                 action.name(),
             );
         }
-        Some((action, gpus.into_iter().next()?))
+        Some((action, first?))
     }
 
     /// Records the result of the step that issued the command.
@@ -160,6 +169,25 @@ impl CommandEnd<'_> {
                 postpone(state, context, node, error, 0);
             }
         }
+    }
+}
+
+/// Records whether a repair has ended the node's jobs.
+fn settle_jobs(
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+    node: &Node,
+    (step, result): (Step, StepResult),
+) {
+    let id = node.id.as_str();
+    match result {
+        _ if step.repair().is_none() => {}
+        StepResult::Succeeded => jobs::record_ended(state, context, id),
+        StepResult::Failed if step == Step::ResetGpu && state.supports(Feature::LeaderPlans) => {
+            jobs::spare(state, id);
+        }
+        StepResult::Failed if node.is_lost() => jobs::record_ended(state, context, id),
+        StepResult::Failed | StepResult::Skipped => jobs::spare(state, id),
     }
 }
 
@@ -187,17 +215,16 @@ pub(crate) fn conclude(
     // A webhook answers only during a drain, and may have started a job on the cordoned machine.
     let asks_webhook = state.supports(Feature::LeaderPlans) && state.has_webhook(node);
     let booted_at = new_boot(state, node, operation);
-    match result {
-        _ if step.repair().is_none() => {}
-        StepResult::Succeeded => jobs::record_ended(state, context, id),
-        StepResult::Failed if step == Step::ResetGpu && state.supports(Feature::LeaderPlans) => {
-            jobs::spare(state, id);
-        }
-        StepResult::Failed if node.is_lost() => jobs::record_ended(state, context, id),
-        StepResult::Failed | StepResult::Skipped => jobs::spare(state, id),
+    settle_jobs(state, context, node, (step, result));
+    let tracks_parts = state.tracks_parts();
+    if result == StepResult::Succeeded && tracks_parts {
+        repaired::after_step(state, context, node, booted_at);
     }
     edit(state, id, |lifecycle| {
-        remember(lifecycle, (step, result), booted_at, now);
+        if result == StepResult::Succeeded && !tracks_parts {
+            replay::faults::after_step(lifecycle, operation, booted_at);
+        }
+        remember(lifecycle, (step, result), now);
         let Some(operation) = &mut lifecycle.operation else { return };
         if operation.done.len() == MAX_FINISHED_STEPS {
             operation.done.remove(0);
@@ -273,14 +300,8 @@ fn new_boot(state: &FleetState, node: &Node, operation: &Operation) -> Option<Lo
     node.lifecycle().rebooted_at.filter(|at| applies && operation.started_at <= Some(*at))
 }
 
-/// Records a repair's result on the node, so that a failed repair leads to a stronger one. Events
-/// from `booted_at` on are not cleared.
-fn remember(
-    lifecycle: &mut Lifecycle,
-    (step, result): (Step, StepResult),
-    booted_at: Option<LogTime>,
-    now: LogTime,
-) {
+/// Records a repair on the faults that it has left, so that they get a stronger one.
+fn remember(lifecycle: &mut Lifecycle, (step, result): (Step, StepResult), now: LogTime) {
     let Some(action) = step.repair() else { return };
     let has_succeeded = result == StepResult::Succeeded;
     if step == Step::Restart || (step == Step::RepairHost && result == StepResult::Failed) {
@@ -290,24 +311,15 @@ fn remember(
         lifecycle.host_reported_at = Some(now);
     }
     let by_operator = lifecycle.operation.as_ref().is_some_and(|one| one.cause == Cause::Operator);
-    let is_covered = |one: &Condition| match one.action() {
-        _ if one.class != ConditionClass::Fault => false,
-        _ if action == RepairAction::RepairHost => true,
-        Some(wanted) => wanted <= action,
-        None => by_operator,
-    };
-    if has_succeeded {
-        let is_later = |one: &Condition| booted_at.is_some_and(|at| at <= one.last_seen);
-        let stays = |one: &Condition| one.source != ConditionSource::Event || is_later(one);
-        lifecycle.conditions.retain(|one| stays(one) || !is_covered(one));
-    }
     let was_tried = match step {
         Step::RepairHost => true,
         Step::Restart => has_succeeded,
         _ => result != StepResult::Skipped,
     };
-    for condition in lifecycle.conditions.iter_mut().filter(|one| was_tried && is_covered(one)) {
-        condition.tried = condition.tried.max(Some(action));
+    for condition in lifecycle.conditions.iter_mut().filter(|_| was_tried) {
+        if condition.is_meant_by(action, by_operator) {
+            condition.tried = condition.tried.max(Some(action));
+        }
     }
 }
 
@@ -320,7 +332,7 @@ pub(super) fn skip_reset(
 ) {
     conclude(state, context, node, StepResult::Skipped, reason);
     edit(state, node.id.as_str(), |lifecycle| {
-        remember(lifecycle, (Step::ResetGpu, StepResult::Failed), None, context.now);
+        remember(lifecycle, (Step::ResetGpu, StepResult::Failed), context.now);
     });
 }
 

@@ -31,7 +31,6 @@ use crate::{
         gate::Permit,
         hold::DrainRequest,
         model::{Cause, Operation, OperationState, Step, StepResult},
-        repairs::gpu_of,
     },
     outcome::Refusal,
     proposal::shared,
@@ -351,7 +350,7 @@ fn broken_gpus(
     let named: Vec<_> = node
         .faults()
         .filter(is_hardware)
-        .map(|fault| gpu_of(node, fault.event.as_deref()))
+        .map(|fault| state.gpu_of(node, fault.event.as_deref()))
         .collect();
     let condemns_all = named.iter().any(|gpu| **gpu == *node.id.as_str())
         || (failed_preflight && !node.conditions().iter().any(is_driver));

@@ -178,6 +178,12 @@ impl FleetState {
     /// Returns whether a repair of the node's fault could run, apart from the disruption budget.
     #[doc(hidden)]
     pub fn may_repair_now(&self, node: &Node, now: LogTime) -> bool {
+        self.repair_obstacle(node, now).is_none()
+    }
+
+    /// Returns the safeguard that keeps a repair of the node's fault from running, if one does.
+    #[doc(hidden)]
+    pub fn repair_obstacle(&self, node: &Node, now: LogTime) -> Option<String> {
         let stops = [
             GateRule::Suspended,
             GateRule::Observe,
@@ -186,7 +192,7 @@ impl FleetState {
             GateRule::Breaker,
         ];
         self.with_repair(node, None, now, |request| {
-            stops.into_iter().all(|rule| rules::check_plan(rule, request).is_none())
+            Some(stops.into_iter().find_map(|rule| rules::check_plan(rule, request))?.reason)
         })
     }
 

@@ -84,6 +84,8 @@ pub(crate) fn activate(
     let (vacancies, (target, _)) = (state.vacancies(&pool), state.target_and_spares(&pool));
     let is_moved =
         vacancies == 0 && state.misplaced_spare(&pool).is_some_and(|one| one.id == node.id);
+    let named_by = state.named_by(&node).filter(|_| vacancies == 0).map(|job| job.id.clone());
+    let is_moved = is_moved || named_by.is_some();
     let exchanged = match state.shared_spare(&pool) {
         _ if owner.name == pool.name && (vacancies > 0 || is_moved) => None,
         Some((lender, exchanged)) if lender.name == owner.name => exchanged.cloned(),
@@ -94,7 +96,9 @@ pub(crate) fn activate(
             )));
         }
     };
-    let reason = if is_moved {
+    let reason = if let Some(job) = named_by {
+        format!("{job} asks for the node by its name")
+    } else if is_moved {
         format!("pool {} needs its spare in another NVLink domain", pool.name)
     } else {
         wording!(state.level(), spare_activated(&pool.name, target - vacancies, target))

@@ -65,8 +65,8 @@ pub(crate) fn spare(state: &mut FleetState, id: &str) {
 }
 
 /// Stores a job's record and emits its event. A repeated record is skipped, unless `is_news`:
-/// processes and a webhook's jobs have no attempt that would distinguish them.
-fn record(
+/// processes and a webhook's jobs have no attempt that would distinguish them, and a claim ends once.
+pub(super) fn record(
     state: &mut FleetState,
     context: &mut Context<'_>,
     node: &Node,
@@ -79,28 +79,42 @@ fn record(
         JobOutcome::Signaled => EventKind::JobSignaled,
         JobOutcome::Evicted => EventKind::JobEvicted,
         JobOutcome::Ended => EventKind::JobEnded,
+        JobOutcome::Restarted => EventKind::JobRestarted,
+        JobOutcome::RanAgain => EventKind::JobRanAgain,
+        JobOutcome::NotRestarted => EventKind::JobNotRestarted,
     };
     let incident = state.open_incident_id(node.id.as_str());
-    let short = |text: &str| truncated(text, MAX_ID_BYTES).to_owned();
     let job = JobRecord {
-        id: truncated(&job.id, MAX_REASON_BYTES).to_owned(),
-        attempt: short(&job.attempt),
-        user: short(&job.user),
-        name: short(&job.name),
-        gpus: job.gpus,
         node_id: node.id.to_string(),
         pool: node.pool.as_ref().map(ToString::to_string).unwrap_or_default(),
         operation_id: node.operation().map(|one| one.id.to_string()).unwrap_or_default(),
         incident_id: incident.map(|id| id.to_string()).unwrap_or_default(),
-        outcome: job.outcome,
-        reason: truncated(&job.reason, MAX_REASON_BYTES).to_owned(),
         at: Some(context.now.to_timestamp()),
+        ..bounded(job)
     };
     if state.supports(Feature::JobRecords) && (is_news || !state.has_job_record(&job)) {
         let event = Event::new(kind, Subject::Node(node.id.as_str())).change("job", "", &job.id);
         let event = event.change("operation", "", &job.operation_id);
         context.emit(event.reason(&describe_outcome(&job)));
         state.jobs.push(job);
+    }
+}
+
+/// Returns the fields of a job that the leader supplies, within their limits.
+pub(super) fn bounded(job: &JobRecord) -> JobRecord {
+    let short = |text: &str| truncated(text, MAX_ID_BYTES).to_owned();
+    JobRecord {
+        id: truncated(&job.id, MAX_REASON_BYTES).to_owned(),
+        attempt: short(&job.attempt),
+        user: short(&job.user),
+        name: short(&job.name),
+        gpus: job.gpus,
+        node_id: short(&job.node_id),
+        pool: short(&job.pool),
+        outcome: job.outcome,
+        reason: truncated(&job.reason, MAX_REASON_BYTES).to_owned(),
+        lost_gpu_seconds: job.lost_gpu_seconds,
+        ..JobRecord::default()
     }
 }
 

@@ -2,5 +2,6 @@
 
 mod driver_upgrades;
 pub(crate) mod jobs;
+pub(crate) mod record_claims;
 pub(crate) mod record_job_results;
 pub(crate) mod record_scheduler_nodes;

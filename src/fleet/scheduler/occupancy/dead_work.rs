@@ -41,12 +41,14 @@ const OTHER_LINK_XIDS: [u32; 3] = [74, 136, 155];
 pub(crate) const LOST_GPU_RULE: &str = "driver-lost-gpu";
 
 /// A GPU on which work makes no progress.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq)]
 pub struct StoppedGpu {
     /// The GPU's UUID, if the fault shows which GPU it is.
     pub uuid: Option<String>,
     /// Whether only its links have stopped, which work on a single GPU does not need.
     pub is_link: bool,
+    /// The fault that has stopped it.
+    pub fault: Condition,
 }
 
 fn xid(fault: &Condition) -> Option<u32> {
@@ -64,7 +66,9 @@ impl FleetState {
     pub fn stopping_faults<'a>(&'a self, node: &'a Node) -> impl Iterator<Item = &'a Condition> {
         let rebooted_at = node.lifecycle().rebooted_at.unwrap_or_default();
         node.faults().filter(move |fault| {
-            let Some(event) = &fault.event else { return false };
+            let Some(event) = fault.event.as_ref().filter(|one| !one.is_earlier) else {
+                return false;
+            };
             let stops = match xid(fault) {
                 Some(code) => {
                     STOPPING_XIDS.contains(&code) || self.is_further_stop(node, fault, event)
@@ -105,6 +109,7 @@ impl FleetState {
         let gpu = |fault| StoppedGpu {
             uuid: self.faulty_gpu(node, fault),
             is_link: is_link_fault(fault),
+            fault: Condition::clone(fault),
         };
         self.stopping_faults(node).map(gpu).collect()
     }
@@ -149,6 +154,13 @@ impl FleetState {
         stored.running_deadline().filter(|_| stored == self.counted_dead_work(node, now))
     }
 
+    /// Returns whether `fatal_deadline: off` leaves the node's jobs alone.
+    #[doc(hidden)]
+    pub fn keeps_dead_jobs(&self, node: &Node) -> bool {
+        let workload = self.spec_of(node).and_then(|spec| spec.workload.as_ref());
+        workload.is_some_and(|one| one.keeps_dead_jobs && one.fatal_deadline_ms == 0)
+    }
+
     /// Returns how long dead work stays on the node, or `None` if it is not evicted early.
     fn fatal_limit_ms(&self, node: &Node) -> Option<u64> {
         let fault = self.stopping_faults(node).next()?;
@@ -159,7 +171,7 @@ impl FleetState {
                 .any(|repair| self.offers(node, self.goal_for(node, Step::of_repair(repair))));
         let limit_ms = match self.spec_of(node).and_then(|spec| spec.workload.as_ref()) {
             Some(one) if one.fatal_deadline_ms > 0 => one.fatal_deadline_ms,
-            Some(one) if one.keeps_dead_jobs => return None,
+            _ if self.keeps_dead_jobs(node) => return None,
             Some(one) if one.drain_deadline_ms > 0 && !self.supports(Feature::LeaderPlans) => {
                 return None;
             }

@@ -16,6 +16,12 @@ pub enum JobRule {
     Revision,
     /// Only the leader permits the end of a job. Without this, an agent counts its own deadline.
     Permit,
+    /// A repair ends only the faults that it covers, and for which it has not failed before.
+    Coverage,
+    /// A boot is a repair, whatever has caused it.
+    Boot,
+    /// A job is restarted once for a failure.
+    SingleRestart,
 }
 
 #[cfg(debug_assertions)]

@@ -39,7 +39,8 @@ async fn kubernetes_client_works_against_a_real_api_server_with_the_bundled_rbac
     let scheduler = cluster.scheduler(&cluster.token().await);
     pods_wait_for_machines(&cluster, &scheduler).await;
     cordons_keep_other_taints(&cluster, &scheduler).await;
-    new_node_object_differs_from_a_removed_taint(&cluster, &scheduler).await;
+    removed_taint_leaves_a_stale_mark(&cluster, &scheduler).await;
+    slinky_drains_without_taking_an_operators_cordon(&cluster, &scheduler).await;
     evictions_respect_budgets(&cluster, &scheduler).await;
     eviction_waits_for_small_pods(&cluster, &scheduler).await;
     terminating_namespace_is_not_an_error(&cluster, &scheduler).await;
@@ -203,22 +204,71 @@ async fn cordons_keep_other_taints(cluster: &Cluster, scheduler: &Kubernetes) {
     assert!(scheduler.snapshot().await.unwrap().nodes.is_empty());
 }
 
-async fn new_node_object_differs_from_a_removed_taint(cluster: &Cluster, scheduler: &Kubernetes) {
+async fn removed_taint_leaves_a_stale_mark(cluster: &Cluster, scheduler: &Kubernetes) {
     let path = "/api/v1/nodes/again";
     let state = async || {
         let snapshot = scheduler.snapshot().await.unwrap();
         let seen = node(&snapshot, "again");
-        (seen.cordoned_by_us.is_some(), seen.was_never_cordoned)
+        (seen.cordoned_by_us.is_some(), seen.has_stale_mark)
     };
     add_node(cluster, "again").await;
     scheduler.hold("again", "XID 79").await.unwrap();
     assert_eq!(state().await, (true, false));
     cluster.admin_request("PATCH", path, json!({ "spec": { "taints": null } })).await;
+    assert_eq!(state().await, (false, true));
+    scheduler.release("again").await.unwrap();
     assert_eq!(state().await, (false, false));
     scheduler.remove("again").await.unwrap();
-    add_node(cluster, "again").await;
-    assert_eq!(state().await, (false, true));
-    scheduler.remove("again").await.unwrap();
+}
+
+async fn slinky_drains_without_taking_an_operators_cordon(
+    cluster: &Cluster,
+    scheduler: &Kubernetes,
+) {
+    const REQUEST: &str = "nodeset.slinky.slurm.net/pod-cordon-requested";
+    let (path, pod_path) = ("/api/v1/nodes/slurm", "/api/v1/namespaces/default/pods/worker");
+    let get = async |path| cluster.admin_request("GET", path, Value::Null).await;
+    let confirm = async |value: Value| {
+        let annotations = json!({ "nodeset.slinky.slurm.net/pod-cordon": value });
+        let patch = json!({ "metadata": { "annotations": annotations } });
+        cluster.admin_request("PATCH", pod_path, patch).await;
+    };
+    let is_outdated = |snapshot: &Snapshot| node(snapshot, "slurm").ownership.has_outdated_cordon;
+    add_node(cluster, "slurm").await;
+    let mut worker = pod("worker", "NodeSet", 8);
+    worker["metadata"]["ownerReferences"][0]["apiVersion"] = json!("slinky.slurm.net/v1beta1");
+    run_pod(cluster, "slurm", worker).await;
+    wait_for(scheduler, |snapshot: &Snapshot| !node(snapshot, "slurm").work.is_empty()).await;
+
+    scheduler.hold("slurm", "XID 79").await.unwrap();
+    assert_eq!(get(pod_path).await["metadata"]["annotations"][REQUEST], "true");
+    assert_eq!(get(path).await["spec"]["unschedulable"], Value::Null);
+    confirm(json!("true")).await;
+    cluster.admin_request("PATCH", path, json!({ "spec": { "unschedulable": true } })).await;
+    scheduler.release("slurm").await.unwrap();
+    wait_for(scheduler, |snapshot: &Snapshot| {
+        let seen = node(snapshot, "slurm");
+        seen.cordoned_by_others.is_some() && seen.cordoned_by_us.is_none()
+    })
+    .await;
+
+    // A release before 1.3 does not confirm the request.
+    confirm(Value::Null).await;
+    cluster.admin_request("PATCH", path, json!({ "spec": { "unschedulable": null } })).await;
+    scheduler.hold("slurm", "XID 79").await.unwrap();
+    for _ in 0..50 {
+        if get(path).await["spec"]["unschedulable"] == true {
+            break;
+        }
+        wait_for(scheduler, is_outdated).await;
+        scheduler.hold("slurm", "XID 79").await.unwrap();
+    }
+    assert_eq!(get(path).await["spec"]["unschedulable"], true);
+    scheduler.release("slurm").await.unwrap();
+    assert_eq!(get(pod_path).await["metadata"]["annotations"][REQUEST], Value::Null);
+    assert_eq!(get(path).await["spec"]["unschedulable"], Value::Null);
+    finish_pods(cluster, &["worker"]).await;
+    scheduler.remove("slurm").await.unwrap();
 }
 
 /// Checks that eviction respects disruption budgets and Jobs until the deadline, and then empties

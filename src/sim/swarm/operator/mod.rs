@@ -406,7 +406,7 @@ impl Context<'_> {
             machine.has_stale_record |= is_hand_over_forgotten || (is_outdated && !has_memo);
             // No orphans remain after a restore, because Navarch adopts every machine that has the
             // cluster's label.
-            machine.is_orphan = false;
+            (machine.is_orphan, machine.is_tracked) = (false, false);
             machine.has_news = true;
             if !has_memo {
                 machine.override_findings();

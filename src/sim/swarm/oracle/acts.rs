@@ -167,7 +167,35 @@ impl Case<'_> {
         let safeguard = self.safeguard().map(|problem| (Invariant::SafeguardsApply, problem));
         // After a restore, "a fault that is still on record" counts again (docs/runbook.md).
         let missing = self.missing_reason().filter(|_| !self.has_restored_reason);
-        safeguard.or(missing.map(|one| (Invariant::DisruptionsHaveReasons, one)))
+        let sound = (Invariant::SoundMachinesStay, "for a fault, although it was sound again");
+        let sound = self.replaces_sound_machine().then_some(sound);
+        safeguard.or(missing.map(|one| (Invariant::DisruptionsHaveReasons, one))).or(sound)
+    }
+
+    /// Returns whether a machine is given up for a fault, although it has worked and reported for a while.
+    /// One whose faults come and go is not sound.
+    fn replaces_sound_machine(&self) -> bool {
+        let (machine, world) = (self.machine, self.world);
+        let troubled_at = [
+            machine.faulty_at,
+            machine.silent_at,
+            machine.driver_unloaded_until,
+            // Navarch may have decided before a refusal or an outage delayed the request.
+            world.cloud.refuses_terminations_until,
+            world.scheduler_down_until,
+        ];
+        (self.act, self.failure) == (Act::Terminate, FailureKind::NodeUnhealthy)
+            && world.tracks_parts
+            && !machine.has_stale_record
+            && machine.is_sound(self.now)
+            && !machine.has_relapsed
+            && troubled_at.into_iter().all(|at| at.saturating_add(LAG) < self.sent_at)
+            && !machine.is_fixed_unseen
+            && !machine.has_failed_preflight
+            && !self.has_scheduler_fault()
+            && !self.is_requested()
+            && self.rollout_order().is_none()
+            && !self.is_leaving(24 * HOUR)
     }
 
     /// Returns whether the current configuration was in effect when Navarch decided on the action.

@@ -106,7 +106,8 @@ impl Oracle {
         fleet: &FleetState,
     ) -> Option<&'static str> {
         let is_alive = machine.has_live_agent(world.now);
-        let is_usable = state.is_in_service() || state == NodeState::Spare;
+        let is_usable =
+            state.is_in_service() || matches!(state, NodeState::Spare | NodeState::Kept);
         let accepts_work = world.accepts_work(machine, fleet);
         let has_job = || machine.job.is_some_and(|job| self.is_witnessed(machine, job, world));
         Some(match state {

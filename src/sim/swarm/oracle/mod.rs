@@ -9,6 +9,7 @@ mod dry_runs;
 mod external;
 mod jobs;
 mod queries;
+mod restarts;
 mod rollouts;
 mod states;
 mod waste;
@@ -46,6 +47,10 @@ pub enum Invariant {
     DrainsAreTrue,
     /// A job that holds all GPUs leaves its machine soon after a fault has stopped one.
     DeadJobsLeave,
+    /// A job is requeued only if its owner allows that and a failure has crashed it, and only once.
+    RestartsNeedFailure,
+    /// A job that has crashed on a stopped GPU is requeued, unless a safeguard holds it.
+    CrashedJobsRestart,
     /// A drain that waits for a job has a deadline or an alert.
     WaitsAreAlerted,
     /// No machine in maintenance is reset, rebooted or terminated.
@@ -66,8 +71,11 @@ pub enum Invariant {
     QuarantineNeedsFault,
     /// Every machine with an announced interruption is drained before the interruption.
     InterruptionsAreDrained,
-    /// No machine with a reported fault takes new work, unless an operator overrode the fault.
+    /// No machine takes new work with a reported fault that is still there, unless an operator has
+    /// cleared it. No boot, lost mark or unrelated repair changes that.
     FaultsStopWork,
+    /// No machine is replaced for a fault that has gone, if Navarch has evidence of that.
+    SoundMachinesStay,
     /// No healthy machine stays idle while it is out of service or not needed.
     MachinesAreUsed,
     /// Every pool reaches its target size, unless something legitimately prevents it.
@@ -166,6 +174,7 @@ impl Oracle {
         self.count_down(world, fleet);
         findings
             .extend((0..world.pools.len()).filter_map(|pool| dry_runs::judge(world, fleet, pool)));
+        findings.extend(world.ended.iter().filter_map(|one| restarts::is_wrong(one, world)));
         findings.extend(self.judge_rollouts(world, fleet));
         findings.extend(self.judge_external(world, fleet));
         findings.extend(alerts::needless_pages(world, fleet));

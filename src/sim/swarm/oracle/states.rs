@@ -66,6 +66,9 @@ impl Oracle {
                 lasting.extend(is_unused(machine, world, fleet));
                 lasting.extend(is_kept_idle(machine, world, fleet));
             }
+            lasting.extend(
+                world.ended.iter().filter_map(|one| super::restarts::is_left(one, world, fleet)),
+            );
             lasting.extend(is_needlessly_open(world, fleet));
             for machine in &world.machines {
                 lasting.extend(super::external::leftover(machine, world, fleet));
@@ -122,6 +125,7 @@ impl Oracle {
 fn patience(invariant: Invariant) -> u64 {
     match invariant {
         Invariant::DeadJobsLeave => 3 * REACTION,
+        Invariant::CrashedJobsRestart => 2 * REACTION,
         Invariant::WaitsAreAlerted => HOUR + 5 * REACTION,
         Invariant::StatesAreTrue
         | Invariant::FaultsHaveIncidents
@@ -171,6 +175,11 @@ fn quarantined(world: &World, fleet: &FleetState) -> impl Iterator<Item = Findin
 }
 
 fn takes_work_despite_fault(machine: &Machine, world: &World) -> Option<Finding> {
+    if machine.has_lost_site_drain {
+        let message =
+            format!("Navarch ended the site's drain of {}, whose cause is still there", machine.id);
+        return Some((Invariant::FaultsStopWork, message));
+    }
     // Slurm stores one drain per node, so Navarch needs time to drain a faulty node after an
     // operator's drain has ended.
     let is_new = machine.job.is_some_and(|job| job.since == world.now && !job.is_stray)
@@ -195,7 +204,7 @@ fn is_not_drained(machine: &Machine, world: &World, fleet: &FleetState) -> Optio
         || machine.hold.is_some()
         // A node that the scheduler rejected already has the scheduler's own cordon.
         || world.join_defect(machine) == Some(Defect::IsRejected)
-        || now < machine.held_at + REACTION;
+        || now < machine.held_at.max(machine.held_in_scheduler_at).max(machine.mark_lost_at) + REACTION;
     let is_draining =
         matches!(status(machine, fleet), NodeStatus::Draining | NodeStatus::Terminated);
     let minutes = (notice.at - now).div_ceil(MINUTE);
@@ -239,6 +248,7 @@ fn awaits_operator(machine: &Machine, world: &World) -> bool {
         || machine.request.is_some()
         || machine.has_stale_record
         || machine.awaits_reboot
+        || machine.site_drain.is_some()
         || machine.disk_full_until > world.now
         || is_misspelled
         || (machine.is_external() && machine.has_failed_preflight)

@@ -3404,3 +3404,51 @@ events: [
   {at: 5948, target: 9, command: {kind: restore, age: 1200}},
   {at: 6138, target: 19, fault: {kind: dark-rack, lasts: 4800}},
   ]
+---
+# machines-are-used: after a restore, an agent handed back the XID of a GPU that had been exchanged
+seed: 540003190
+level: 5
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 0, shared_nodes: true, resets_one_gpu: true, job_gap: 3600, pools: [{min_nodes: 5, nodes: 5, max_nodes: 6, spares: 1, auto_replace: false, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: observe, replace: label, selects: false}}, {min_nodes: 1, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null, external: {mode: cordon, replace: label, selects: true}}]}
+events: [
+  {at: 770, target: 0, fault: {kind: owner-scales, by: -20, announces: false}},
+  {at: 3868, target: 37, command: {kind: set-mode, mode: repair}},
+  {at: 3868, target: 37, fault: {kind: stopped-machine}},
+  {at: 4114, target: 22, fault: {kind: xid, code: 54, fixed_by: repair-host}},
+  {at: 4398, target: 37, command: {kind: restore, age: 660}},
+  {at: 4960, target: 37, fault: {kind: dead-machine, fixed_by: reboot}},
+  ]
+---
+# pools-recover: jobs stopped counting beside a node with a process that the scheduler did not know
+seed: 970003032
+level: 5
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, strict_resets: true, job_gap: 600, pools: [{min_nodes: 0, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 5400}, {min_nodes: 0, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: misspelled, reserved: false, autoscaling: demand, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 0, target: 1, fault: {kind: jobs, count: 10}},
+  {at: 966, target: 0, command: {kind: cancel-operation, lasts: 4800}},
+  {at: 1085, target: 0, fault: {kind: stray-job, lasts: 4800, listed_after: null}},
+  {at: 1320, target: 0, command: {kind: retry-operation}},
+  {at: 1567, target: 31, fault: {kind: endless-job}},
+  ]
+---
+# pools-recover: the backoff that a returning multi-node job had caused also delayed a small job
+seed: 970003114
+level: 5
+duration: 57600
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, strict_resets: true, job_gap: 60, pools: [{min_nodes: 0, nodes: 4, max_nodes: 5, spares: 1, auto_replace: false, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}, {min_nodes: 0, nodes: 4, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: demand, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 16, zones: [1, 12], falls_back: false, single_zone: true}}
+events: [
+  {at: 988, target: 1, fault: {kind: gang, nodes: 4, lasts: 57600, returns_every: 900}},
+  {at: 4560, target: 1, fault: {kind: jobs, count: 1}},
+  ]
+---
+# rollouts-progress: a rollout waited for a lost node of an external pool, although its machine was reclaimed
+seed: 540004080
+level: 5
+duration: 14400
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 0, strict_resets: true, mute_webhook: true, job_gap: 3600, pools: [{min_nodes: 3, nodes: 5, max_nodes: 8, spares: 2, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: manual, selects: false}}, {min_nodes: 3, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 1610, target: 24, fault: {kind: xid, code: 48, fixed_by: reset-gpu}},
+  {at: 2401, target: 24, fault: {kind: notice, notice: reclaim, lead: 120, withdrawn_after: null}},
+  {at: 4198, target: 24, command: {kind: rollout, action: upgrade, max_unavailable: 4, max_surge: null, deadline: 300}},
+  ]

@@ -4,8 +4,8 @@ level: 5
 duration: 14400
 setup: {workloads: webhook, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, job_gap: 600, pools: [{min_nodes: 3, nodes: 3, max_nodes: 5, spares: 0, auto_replace: true, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 4, nodes: 4, max_nodes: 7, spares: 2, auto_replace: false, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: reactive, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
 events: [
-  {at: 5804, target: 18, fault: {kind: xid, code: 119, fixed_by: repair-host}},
   {at: 6101, target: 37, command: {kind: restore, age: 840}},
+  {at: 6960, target: 8, fault: {kind: xid, code: 79, fixed_by: reboot}},
   ]
 ---
 # Without the rule observe: observe-mode-only-observes

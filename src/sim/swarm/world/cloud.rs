@@ -44,6 +44,7 @@ impl World {
             labels: Arc::new(labels),
             rack: self.setup.rack_size.map(|size| number / size),
             defect,
+            is_tracked: self.tracks_parts,
             launched_at: now,
             up_at: now + boot_minutes * MINUTE,
             has_blind_agent: mix(!self.seed, number as u64) % 100 < self.setup.blind_agents_percent,

@@ -39,6 +39,15 @@ pub(crate) struct Machine {
     pub(crate) is_stopped: bool,
     pub(crate) partitioned_until: u64,
     pub(crate) faults: Vec<GpuFault>,
+    /// How many faults the machine has had.
+    pub(crate) fault_count: usize,
+    /// Whether a fault has begun after an earlier one had ended.
+    pub(crate) has_relapsed: bool,
+    /// How often each GPU has been exchanged.
+    pub(crate) generations: [u32; 2],
+    /// Whether Navarch knows all that has happened to the machine's parts: the feature level has been 5
+    /// from the start, and no restore has lost their history.
+    pub(crate) is_tracked: bool,
     pub(crate) notices: Vec<Notice>,
 
     /// Whether the agent reports no GPU processes and no version, like the Go daemon.
@@ -70,6 +79,12 @@ pub(crate) struct Machine {
 
     /// Navarch's reason for cordoning the machine in the workload system.
     pub(crate) cordon: Option<String>,
+    /// When the scheduler last lost that cordon.
+    pub(crate) mark_lost_at: u64,
+    /// The start and the end of the failure for which the site's health check has drained the node.
+    pub(crate) site_drain: Option<(u64, u64)>,
+    /// Whether Navarch has ended that drain, although no operator had requested a repair.
+    pub(crate) has_lost_site_drain: bool,
     pub(crate) is_removed_from_scheduler: bool,
     pub(crate) job: Option<Job>,
     /// A second job, which takes the place of `job` when that ends.
@@ -98,8 +113,7 @@ pub(crate) struct Machine {
     pub(crate) attempts_not_run: u32,
     /// Whether a restore left Navarch with an outdated record that the machine's agent cannot correct.
     pub(crate) has_stale_record: bool,
-    /// Whether a reboot by the cloud or an operator fixed an XID that Navarch still considers
-    /// active.
+    /// Whether a reboot by the cloud or an operator may have fixed an XID, without being evidence of that.
     pub(crate) is_fixed_unseen: bool,
     /// Whether the cloud terminated the machine without a notice.
     pub(crate) has_vanished: bool,
@@ -135,6 +149,8 @@ pub(crate) struct GpuFault {
     /// Whether an operator returned the node to service despite the fault, or a restore made
     /// Navarch forget it.
     pub(crate) is_overridden: bool,
+    /// The strongest repair after which Navarch has seen the XID again.
+    pub(crate) failed: Option<Remedy>,
 }
 
 #[derive(Clone)]
@@ -207,7 +223,10 @@ impl Machine {
 
     /// Returns whether nothing is wrong with the machine or its agent.
     pub(crate) fn is_sound(&self, now: u64) -> bool {
-        self.has_live_agent(now) && self.faults.is_empty() && self.driver_unloaded_until <= now
+        self.has_live_agent(now)
+            && self.faults.is_empty()
+            && self.driver_unloaded_until <= now
+            && self.site_drain.is_none()
     }
 
     pub(crate) fn fails_check(&self, now: u64) -> bool {
@@ -279,9 +298,13 @@ impl Machine {
     }
 
     pub(super) fn advance_to(&mut self, now: u64) {
-        if !self.faults.is_empty() {
+        if !self.faults.is_empty() || self.site_drain.is_some() {
             self.faulty_at = now;
         }
+        if self.site_drain.is_some() {
+            self.held_in_scheduler_at = now;
+        }
+        self.site_drain.take_if(|(_, until)| *until <= now);
         self.faults.retain(|fault| fault.ends_at > now);
         if !self.has_live_agent(now) {
             self.silent_at = now;
@@ -298,12 +321,17 @@ impl Machine {
     }
 
     /// Removes the faults that `remedy` fixes. An XID is reported again if its recommended repair
-    /// does not fix the fault.
+    /// does not fix the fault. After the same repair once more, it waits for the next job.
     pub(super) fn repair(&mut self, remedy: Remedy) {
         self.attempts_not_run = 0;
         self.faults.retain(|fault| fault.fixed_by > remedy);
+        // A fault from maintenance says nothing about its GPU, so Navarch keeps no history of it.
+        let is_noted = self.is_tracked && self.held_at == 0 && remedy <= Remedy::Reboot;
         for fault in &mut self.faults {
-            if fault.xid.is_some_and(|code| remedy_for(code) <= remedy) {
+            let is_known = is_noted && fault.reported_at.is_some() && !fault.is_overridden;
+            let is_silent = is_known && fault.failed >= Some(remedy);
+            if !is_silent && fault.xid.is_some_and(|code| remedy_for(code) <= remedy) {
+                fault.failed = is_known.then_some(remedy);
                 (fault.reported_at, fault.is_overridden) = (None, false);
             }
         }
@@ -312,6 +340,7 @@ impl Machine {
     pub(crate) fn reboot(&mut self, up_at: u64, remedy: Remedy) {
         self.repair(remedy);
         self.crash = self.crash.filter(|needed| *needed > remedy);
+        self.site_drain.take_if(|_| remedy > Remedy::Reboot);
         (self.up_at, self.is_stopped) = (self.up_at.max(up_at), false);
         self.boots += 1;
         if std::mem::take(&mut self.awaits_reboot) {
@@ -332,7 +361,9 @@ impl Machine {
 
     /// Simulates a reboot by the cloud or an operator, which Navarch did not request.
     pub(crate) fn reboot_unseen(&mut self, up_at: u64) {
-        self.is_fixed_unseen |= self.faults.iter().any(|fault| fault.xid.is_some());
+        // A GPU that fails twice within a week needs more than the repair that helped the first time.
+        let is_in_doubt = !self.is_tracked || self.has_relapsed;
+        self.is_fixed_unseen |= is_in_doubt && self.faults.iter().any(|fault| fault.xid.is_some());
         self.reboot(up_at, Remedy::Reboot);
     }
 
@@ -342,7 +373,10 @@ impl Machine {
     }
 
     pub(crate) fn gpu_uuid(&self, index: u32) -> String {
-        format!("GPU-{}-{index}", self.id)
+        match self.generations[index as usize] {
+            0 => format!("GPU-{}-{index}", self.id),
+            generation => format!("GPU-{}-{index}.{generation}", self.id),
+        }
     }
 }
 

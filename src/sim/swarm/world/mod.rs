@@ -3,6 +3,7 @@
 
 mod agent;
 mod cloud;
+mod exits;
 mod gangs;
 mod machine;
 mod owner;
@@ -18,6 +19,7 @@ use navarch_proto::api::NodeStatus;
 pub(crate) use self::{
     agent::Outcome,
     cloud::Cloud,
+    exits::EndedJob,
     gangs::Gang,
     machine::{Drain, GpuFault, Hold, Job, Machine, Notice, Request},
 };
@@ -54,7 +56,11 @@ pub(crate) struct World {
     pub(crate) fleet_pause: (u64, u64),
     pub(crate) cloud: Cloud,
     pub(crate) scheduler_down_until: u64,
+    /// Whether the feature level has tied faults to their parts from the start of the run.
+    pub(crate) tracks_parts: bool,
     pub(crate) webhook_down_until: u64,
+    /// The jobs that have exited, and that the scheduler still lists.
+    pub(crate) ended: Vec<EndedJob>,
     /// What Navarch has done to machines since the invariants were last checked.
     pub(crate) disruptions: Vec<Disruption>,
 }
@@ -154,7 +160,9 @@ impl SharedWorld {
             setup,
             cloud: Cloud::default(),
             scheduler_down_until: 0,
+            tracks_parts: false,
             webhook_down_until: 0,
+            ended: Vec::new(),
             disruptions: Vec::new(),
         })))
     }
@@ -211,6 +219,7 @@ impl World {
     /// and jobs start and finish.
     pub(crate) fn advance_to(&mut self, now: u64, fleet: &FleetState) {
         self.now = now;
+        self.ended.retain(|one| one.is_listed(now));
         for number in 0..self.machines.len() {
             let machine = &mut self.machines[number];
             if machine.terminated_at.is_some() {
@@ -264,7 +273,14 @@ impl World {
             }
             Workloads::Webhook => machine.cordon.is_none(),
             Workloads::Scheduler => {
-                machine.cordon.is_none() && !machine.hold.is_some_and(|hold| hold.is_in_scheduler)
+                // No system could keep a job off a node in the moment that its mark is lost.
+                let lost_at = machine.mark_lost_at;
+                let is_just_lost =
+                    lost_at > 0 && self.now < lost_at.max(self.scheduler_down_until) + MINUTE;
+                machine.cordon.is_none()
+                    && !is_just_lost
+                    && machine.site_drain.is_none()
+                    && !machine.hold.is_some_and(|hold| hold.is_in_scheduler)
             }
         };
         is_open

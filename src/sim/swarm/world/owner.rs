@@ -85,14 +85,15 @@ impl World {
             }
             if machine.custody.repair_at.take_if(|at| *at <= now).is_some() {
                 machine.defect = None;
+                machine.generations = machine.generations.map(|generation| generation + 1);
                 machine.reboot(now + 3 * MINUTE, Remedy::Replace);
             }
             machine.is_removed_from_scheduler |= machine.terminated_at.is_some();
             machine.custody.was_listed |= machine.has_node
                 && !machine.is_removed_from_scheduler
                 && self.scheduler_down_until <= now;
-            // Where Navarch may not repair, it takes a reboot for the repair of an XID.
-            let is_watched = self.setup.mode(machine.pool) != Mode::Repair;
+            // Below feature level 5, Navarch takes any reboot for a repair where it may not repair.
+            let is_watched = !self.tracks_parts && self.setup.mode(machine.pool) != Mode::Repair;
             for fault in machine.faults.iter_mut().filter(|one| is_watched && one.xid.is_some()) {
                 fault.is_overridden |= fault.reported_at.is_some_and(|at| at < machine.up_at);
             }

@@ -7,8 +7,8 @@ use async_trait::async_trait;
 use navarch_notify::{DrainStatus, Notice, Notifier, NotifyError};
 use navarch_proto::fleet::HandOver;
 use navarch_scheduler::{
-    Ending, Eviction, GpuName, GpuSet, NodeEvent, OwnerRequest, Ownership, Scheduler,
-    SchedulerError, SchedulerNode, Snapshot, Spared, WaitingWork, Work,
+    Ending, Eviction, GpuName, GpuSet, LiftableCordon, NodeEvent, OwnerRequest, Ownership, Requeue,
+    Scheduler, SchedulerError, SchedulerNode, Snapshot, Spared, WaitingWork, Work,
 };
 
 use super::{Act, Job, Machine, SharedWorld, World, machine::GPUS};
@@ -66,13 +66,20 @@ impl World {
         let is_held = machine.hold.is_some_and(|hold| hold.is_in_scheduler);
         let is_rejected = self.join_defect(machine) == Some(Defect::IsRejected);
         let rejection = is_rejected.then(|| "Low RealMemory".to_owned());
+        let found = machine.site_drain.filter(|_| !is_held).map(|(since_ms, _)| LiftableCordon {
+            is_from_check: true,
+            names_cause: true,
+            since_ms: Some(since_ms),
+        });
+        let rejection = rejection.or_else(|| found.map(|_| "NHC: bad disk".to_owned()));
         let is_starting = machine.first_registered_at.is_none_or(|at| self.now < at + MINUTE);
         let is_down = is_starting || !machine.is_reachable(self.now);
         let is_kubernetes = self.setup.is_kubernetes();
         let label = is_kubernetes.then(|| ("pool".to_owned(), pool_name(machine.pool)));
         SchedulerNode {
             not_ready: rejection.clone().or_else(|| is_down.then(|| "Not responding".to_owned())),
-            is_cordoned_automatically: is_rejected && !is_held,
+            is_cordoned_automatically: rejection.is_some() && !is_held,
+            liftable: found.filter(|_| !is_down),
             name: machine.id.clone(),
             machine_ids: vec![machine.id.clone()],
             partitions: vec![pool_name(machine.pool)],
@@ -95,12 +102,15 @@ impl World {
 }
 
 impl Machine {
-    fn work(&self, job: Job) -> Work {
+    pub(super) fn work(&self, job: Job) -> Work {
         let held = (0..GPUS).zip(job.gpus).filter(|(_, is_held)| *is_held);
         let names: Vec<_> = held.map(|(index, _)| GpuName::Id(self.gpu_uuid(index))).collect();
         Work {
             id: format!("job {}_{}", self.number, job.number),
             cgroup: job.number.to_string(),
+            attempt: "0".to_owned(),
+            started_ms: job.since,
+            can_restart: !job.number.is_multiple_of(5),
             gpus: u32::try_from(names.len()).unwrap_or(0),
             gpu_set: if job.is_mapped { GpuSet::These(names) } else { GpuSet::Unknown },
             ..Work::default()
@@ -154,7 +164,8 @@ impl Scheduler for SharedWorld {
             let listed = world.machines.iter().filter(|one| !one.is_removed_from_scheduler);
             let nodes = listed.filter(has_joined).map(|one| world.scheduler_node(one)).collect();
             let waiting = (0..world.pools.len()).flat_map(|pool| world.waiting_work(pool));
-            Snapshot { nodes, waiting: waiting.collect(), warning: None }
+            let ended = world.ended.iter().map(|one| one.listing(world)).collect();
+            Snapshot { nodes, waiting: waiting.collect(), ended, warning: None }
         })
     }
 
@@ -164,6 +175,13 @@ impl Scheduler for SharedWorld {
 
     async fn release(&self, node: &str) -> Result<(), SchedulerError> {
         self.call_scheduler(|world| world.set_cordon(node, None))
+    }
+
+    async fn take_over_cordon(&self, node: &str, reason: &str) -> Result<(), SchedulerError> {
+        self.write(node, "a cordon or an uncordon", |one| {
+            one.has_lost_site_drain |= one.site_drain.is_some() && one.request.is_none();
+            (one.site_drain, one.cordon) = (None, Some(reason.to_owned()));
+        })
     }
 
     async fn evict(
@@ -176,6 +194,10 @@ impl Scheduler for SharedWorld {
         self.evict_some(node, |id| {
             eviction == Eviction::Everything && !(can_spare && spared.jobs.contains(id))
         })
+    }
+
+    async fn requeue(&self, job: &Work) -> Result<Requeue, SchedulerError> {
+        self.call_scheduler(|world| world.requeue(job)).map(|()| Requeue::Requested)
     }
 
     fn ends_single_jobs(&self) -> bool {

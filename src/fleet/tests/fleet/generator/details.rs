@@ -102,6 +102,7 @@ fn fill_event(event: &mut DecidingEvent) {
         action: "reset-gpu".to_owned(),
         requested_by: "operator".to_owned(),
         leaves_at: Some(time),
+        is_earlier: true,
     };
 }
 

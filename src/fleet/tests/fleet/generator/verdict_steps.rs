@@ -24,6 +24,7 @@ pub(crate) fn random(fleet: &Fleet, node_id: String, [one, two, three]: [u8; 3])
         text: "would".to_owned(),
     };
     RecordVerdict {
+        exchanged_cards: Vec::new(),
         machine_facts: Default::default(),
         coverage: Default::default(),
         verdict: i32::from(two),
