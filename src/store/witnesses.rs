@@ -99,8 +99,13 @@ impl Witnesses {
     }
 
     /// Returns when the provider last answered that the node's machine is powered off.
-    pub fn powered_off_at(&self, node: NodeNumber) -> Option<LogTime> {
+    fn powered_off_at(&self, node: NodeNumber) -> Option<LogTime> {
         self.powered_off.lock().get(&node).copied()
+    }
+
+    /// Returns whether the provider has just said that the node's machine is powered off.
+    pub fn is_powered_off(&self, node: &Node, now: LogTime) -> bool {
+        self.powered_off_at(node.number).is_some_and(|at| node.is_powered_off(at, now))
     }
 
     /// Returns when a provider last answered that any machine is powered off.

@@ -166,6 +166,19 @@ def crashed_slurm_job_runs_before_its_dependents(bed: Testbed) -> None:
     bed.log("ok: a job that has crashed runs again once, and its dependent waits for it")
 
 
+def job_without_a_spare_is_first_in_its_queue(bed: Testbed) -> None:
+    training = Training(bed)
+    site, slurm = training.site, training.slurm
+    slurm.drain(training.spare, "new cables")
+    site.machines.lose_gpu(training.failed)
+    site.wait("the job's place in the queue", lambda: "navarch:nice=500" in training.show())
+    slurm.command("scancel", *training.small)
+    slurm.command("scontrol", "update", f"NodeName=gpu-{training.spare}", "State=RESUME")
+    site.wait("the job", lambda: len(training.nodes()) == 3)
+    site.wait("the job's own priority", lambda: "Nice=500" in training.show())
+    bed.log("ok: a job that gets no spare is first in its queue")
+
+
 def kept_nodes_lose_no_verdict(bed: Testbed) -> None:
     training = Training(bed)
     site, slurm = training.site, training.slurm
@@ -282,7 +295,12 @@ def pods_with_unknown_gpus_are_not_taken_for_dead(bed: Testbed) -> None:
 
 MEASURED: dict[str, Callable[[Testbed, str], float]] = {"slurm": time_slurm, "kubernetes": time_kubernetes}
 STORIES: dict[str, list[Callable[[Testbed], None]]] = {
-    "slurm": [slurm_job_runs_on_the_spare, crashed_slurm_job_runs_before_its_dependents, kept_nodes_lose_no_verdict],
+    "slurm": [
+        slurm_job_runs_on_the_spare,
+        crashed_slurm_job_runs_before_its_dependents,
+        job_without_a_spare_is_first_in_its_queue,
+        kept_nodes_lose_no_verdict,
+    ],
     "kubernetes": [job_with_a_claim_runs_on_the_spare, reset_of_one_gpu_evicts_one_pod, pods_with_unknown_gpus_are_not_taken_for_dead],
 }
 

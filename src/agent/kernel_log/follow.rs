@@ -142,7 +142,7 @@ impl Follower {
                                 if !poll.lines.is_empty() {
                                     pause = BUSY_INTERVAL;
                                 }
-                                self.take(poll, lost)?;
+                                self.take(poll, reader.position(), lost)?;
                                 if !more {
                                     self.caught_up_ms = Some(now_ms);
                                     if !waits(pause) {
@@ -186,13 +186,15 @@ impl Follower {
         self.outbox.add_from_log(events, reader.position().clone())
     }
 
-    fn take(&mut self, poll: NewRecords, lost: u64) -> Result<(), NotAdded> {
+    fn take(&mut self, poll: NewRecords, end: &Position, lost: u64) -> Result<(), NotAdded> {
         if poll.lost > 0 {
             tracing::warn!(lines = poll.lost, "the kernel log was overwritten before it was read");
             self.set_status(LogWatch::Watching { lost });
         }
         let mut events = Vec::new();
         let mut last = None;
+        let was_emptied =
+            self.position.as_ref().is_some_and(|one| one.truncations < end.truncations);
         for (position, line) in poll.lines {
             let (id, now_ms) = (id_of(&position, &line), self.clock.wall_ms());
             let Some((fault, novelty)) = self.faults.read(&line, &id, now_ms) else { continue };
@@ -207,7 +209,9 @@ impl Follower {
                 events.push(event);
             }
         }
-        let Some(position) = last else { return Ok(()) };
+        let Some(position) = last.or_else(|| was_emptied.then(|| end.clone())) else {
+            return Ok(());
+        };
         self.position = Some(position.clone());
         self.outbox.add_from_log(events, position)
     }
@@ -299,11 +303,11 @@ pub(super) fn event_of(fault: Fault, gpus: &GpuMap) -> HealthEvent {
     HealthEvent { system: system.into(), ..base }
 }
 
-/// Derives an event ID from a log position, so that rereading a line yields the same ID. A
-/// truncated file reuses its positions, so the ID of a file's line also depends on its content.
+/// Derives an event ID from a log position, so that rereading a line yields the same ID. A file can
+/// be emptied while no agent reads it, so the ID of a file's line also depends on its content.
 fn id_of(position: &Position, line: &Line) -> String {
     let content = match position.log.starts_with("file ") {
-        true => format!("\n{}\n{}", line.at_us.unwrap_or(0), line.text),
+        true => format!("\n{}\n{}\n{}", position.truncations, line.at_us.unwrap_or(0), line.text),
         false => String::new(),
     };
     let digest = blake3::hash(format!("{}\n{}{content}", position.log, position.next).as_bytes());
@@ -428,10 +432,30 @@ mod tests {
     #[test]
     fn event_id_depends_on_the_text_only_in_a_file() {
         for (log, differs) in [("file 1:2", true), ("boot-1", false)] {
-            let position = Position { log: log.to_owned(), next: 80 };
+            let position = Position::new(log.to_owned(), 80);
             let ids = ["65", "99"].map(|gpu| id_of(&position, &Line::read(&fallen(gpu))));
             assert_eq!(ids[0] != ids[1], differs, "{log}");
         }
+    }
+
+    #[tokio::test]
+    async fn same_line_in_an_emptied_file_is_a_new_fault() {
+        let node = Node { directory: tempfile::tempdir().unwrap() };
+        node.write("");
+        let (outbox, log) = node.start("state").await;
+        until("the watch", || log.watch() == LogWatch::Watching { lost: 0 }).await;
+        node.write(&fallen("65"));
+        until("the XID", || outbox.counts().0 == 1).await;
+        fs::write(node.log(), "").unwrap();
+        until("the saved position", || outbox.position().is_some_and(|one| one.next == 0)).await;
+        drop((outbox, log));
+        node.write(&fallen("65"));
+        let (outbox, _log) = node.start("state").await;
+        until("the second XID", || outbox.counts().0 == 2).await;
+        let batch = outbox.batch(10).unwrap();
+        outbox.acknowledged(&batch);
+        let rest = outbox.batch(10).map_or(batch.events[1..].to_vec(), |batch| batch.events);
+        assert_ne!(batch.events[0].event_id, rest[0].event_id);
     }
 
     #[tokio::test]

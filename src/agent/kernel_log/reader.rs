@@ -80,7 +80,8 @@ impl Reader {
             true => Kind::Device,
             false => Kind::Plain(Plain { path: path.to_owned(), begun: Vec::new(), missing: 0 }),
         };
-        let mut reader = Self { file, kind, position: Position { log, next } };
+        let truncations = known.filter(|known| known.is_in(&log)).map_or(0, |one| one.truncations);
+        let mut reader = Self { file, kind, position: Position { log, next, truncations } };
         if known.is_none() {
             reader.skip_to_end()?;
         } else if let Kind::Plain(_) = reader.kind {
@@ -92,8 +93,7 @@ impl Reader {
     /// Opens the kernel's buffer at its oldest record, or a log file `bytes` before its end.
     pub(super) fn open_recent(path: &Path, proc_dir: &Path, bytes: u64) -> io::Result<Self> {
         let metadata = fs::metadata(path)?;
-        let start =
-            Position { log: inode_of(&metadata), next: metadata.len().saturating_sub(bytes) };
+        let start = Position::new(inode_of(&metadata), metadata.len().saturating_sub(bytes));
         Self::open(path, proc_dir, Some(&start))
     }
 
@@ -165,6 +165,7 @@ impl Reader {
             // The file was emptied in place.
             plain.begun.clear();
             self.position.next = self.file.seek(SeekFrom::Start(0))?;
+            self.position.truncations += 1;
         }
         self.position.log = log;
         // Check for rotation before reading, so that the read includes everything logged before the
@@ -191,7 +192,7 @@ impl Reader {
                 self.position.next += line.len() as u64;
                 poll.push(&self.position, &line);
             }
-            self.position = Position { log: log_of(&file)?, next: 0 };
+            self.position = Position::new(log_of(&file)?, 0);
             self.file = file;
             poll.more = true;
         }
@@ -202,6 +203,7 @@ impl Reader {
         let length = self.file.metadata()?.len();
         if length < self.position.next {
             self.position.next = 0;
+            self.position.truncations += 1;
         }
         self.file.seek(SeekFrom::Start(self.position.next))?;
         Ok(())

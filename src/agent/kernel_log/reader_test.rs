@@ -49,7 +49,7 @@ fn kernel_log_reader_resumes_from_saved_position() {
     assert_eq!(all(&mut reader), ["three"]);
     fs::rename(directory.path().join("other"), &path).unwrap();
     assert_eq!(all(&mut reader), ["new"]);
-    let elsewhere = Position { log: "another boot".to_owned(), next: 99 };
+    let elsewhere = Position::new("another boot".to_owned(), 99);
     assert_eq!(all(&mut open(&path, Some(&elsewhere))), ["new"]);
 }
 
@@ -133,7 +133,7 @@ fn real_dev_kmsg_is_read_in_sequence_order_if_accessible() {
         navarch_testing::skip(&format!("cannot read /dev/kmsg: {error}"));
         return;
     }
-    let other = Position { log: "another boot".to_owned(), next: 0 };
+    let other = Position::new("another boot".to_owned(), 0);
     let mut reader = open(device, Some(&other));
     let poll = reader.poll().unwrap();
     let numbers = poll.lines.iter().map(|(_, line)| line.sequence.unwrap());

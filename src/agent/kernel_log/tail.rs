@@ -26,7 +26,7 @@ impl LogTail {
     /// Creates a reader that resumes at `position`. It starts at the end of the log if there is no
     /// position, and at the beginning if the position belongs to another log.
     pub(crate) fn new(path: PathBuf, proc_dir: &Path, position: Option<(String, u64)>) -> Self {
-        let position = position.map(|(log, next)| Position { log, next });
+        let position = position.map(|(log, next)| Position::new(log, next));
         Self { path, proc_dir: proc_dir.to_owned(), reader: None, position }
     }
 

@@ -254,7 +254,7 @@ mod tests {
     fn fuzz_queue_records_are_decoded_or_skipped() {
         let seed = Record {
             sealed: Some(Sealed { request_id: "r".to_owned(), count: 3 }),
-            position: Some(Position { log: "boot".to_owned(), next: 7 }),
+            position: Some(Position::new("boot".to_owned(), 7)),
             ..record("a")
         };
         Target::message("outbox-record").seed(seed.encode_to_vec()).check(|message| {

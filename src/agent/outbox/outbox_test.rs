@@ -22,7 +22,7 @@ fn thermal(id: &str) -> HealthEvent {
 }
 
 fn position(next: u64) -> Position {
-    Position { log: "boot".to_owned(), next }
+    Position::new("boot".to_owned(), next)
 }
 
 fn ids(batch: Option<Batch>) -> Vec<String> {

@@ -44,6 +44,15 @@ pub(crate) struct Position {
     /// Sequence number or byte offset of the first unread record.
     #[prost(uint64, tag = "2")]
     pub(crate) next: u64,
+    /// How often the file has been emptied in place, after which its offsets repeat.
+    #[prost(uint64, tag = "3")]
+    pub(crate) truncations: u64,
+}
+
+impl Position {
+    pub(crate) fn new(log: String, next: u64) -> Self {
+        Self { log, next, truncations: 0 }
+    }
 }
 
 /// The last ECC error counters of all GPUs. They are saved so that errors that occur while the

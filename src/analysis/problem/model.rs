@@ -94,7 +94,7 @@ named_enum! {
         UnusedMachines = "unused-machines",
         /// A pool pays for machines on demand while one of its reservations has room.
         UnusedReservation = "unused-reservation",
-        /// A waiting job did not start although enough nodes were idle.
+        /// A job does not start although enough nodes are idle, or does not run again after a failure.
         JobNotStarting = "job-not-starting",
         /// There are too many orphans to terminate automatically.
         Orphans = "orphans",

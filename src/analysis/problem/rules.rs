@@ -1,10 +1,11 @@
 //! The problems of the fleet, its pools and its rollouts.
 
-use std::time::Duration;
+use std::{collections::BTreeMap, time::Duration};
 
 use navarch_fleet::{
-    DAY_MS, FleetState, GANG_TIMEOUT_MS, LogTime, Member, MemberState, NodeId, Pool, Rollout,
-    RolloutState, UPPER_BOUND_NOTE, gang_timeout_ms, incomplete_since, shell_command, some_of,
+    DAY_MS, FleetState, GANG_TIMEOUT_MS, LogTime, Member, MemberState, Mode, NodeId, Pool, Rollout,
+    RolloutState, UPPER_BOUND_NOTE, describe_job, gang_timeout_ms, incomplete_since, shell_command,
+    some_of,
 };
 use navarch_proto::fleet::{PoolSpec, RuleRemarkKind};
 
@@ -19,6 +20,8 @@ use crate::view::membership::selection_gap;
 const SHORT_FOR: Duration = Duration::from_mins(30);
 /// How long a rollout must stay at its limit before an alert fires.
 const AT_LIMIT_FOR: Duration = Duration::from_mins(5);
+/// How long a requeue must be held up before an alert fires. Slurm forgets a failed job after five minutes.
+const STALLED_RESTART_FOR: Duration = Duration::from_mins(1);
 /// The age at which the latest backup is a problem.
 const BACKUP_AGE_MS: u64 = 2 * DAY_MS;
 /// How long a rollout may make no progress.
@@ -42,6 +45,7 @@ pub(super) fn problems(fleet: &FleetState, now: LogTime) -> Vec<Problem> {
     }));
     all.extend(old_backup(fleet, now));
     all.extend(failing_rules(fleet, now));
+    all.extend(stalled_restarts(fleet));
     for rollout in fleet.rollouts() {
         all.extend(stopped(fleet, rollout, now));
         all.extend(at_limit(fleet, rollout, now));
@@ -232,4 +236,38 @@ fn job_problem(fleet: &FleetState, pool: &Pool, now: LogTime) -> Option<Problem>
         backoff.reason
     );
     Some(Problem { text, ..problem }.since(LogTime::from_ms(backoff.since_ms)))
+}
+
+/// Reports, for each pool, the jobs that a failure has hit and that do not run again, although they should.
+fn stalled_restarts(fleet: &FleetState) -> Vec<Problem> {
+    let mut by_pool = BTreeMap::<&str, Vec<_>>::new();
+    for claim in fleet.job_claims().filter(|claim| !claim.obstacle.is_empty()) {
+        let Some(job) = &claim.job else { continue };
+        let node = fleet.node(&job.node_id);
+        if node
+            .is_some_and(|node| fleet.mode_of(node) == Mode::Repair && !fleet.keeps_dead_jobs(node))
+        {
+            by_pool.entry(&job.pool).or_default().push((job, claim));
+        }
+    }
+    let problems = by_pool.into_iter().filter_map(|(pool, all)| {
+        let (job, claim) = all.iter().min_by_key(|(_, claim)| claim.since_ms)?;
+        let (name, node) = (describe_job(job), &job.node_id);
+        let mut text = format!(
+            "{name} has not run again since the failure of node {node}: {}",
+            claim.obstacle
+        );
+        if all.len() > 1 {
+            let others =
+                some_of(all.iter().map(|(one, _)| &one.id).filter(|id| **id != job.id), MAX_NAMED);
+            text += &format!("; also not running again: {others}");
+        }
+        let next = shell_command("explain job", job.id.rsplit(' ').next()?);
+        let problem =
+            Problem::new(ProblemKind::JobNotStarting, &format!("{pool}/restart"), text, next);
+        let problem = if pool.is_empty() { problem } else { problem.about("pool", pool) };
+        let problem = Problem { failures: all.len(), ..problem };
+        Some(problem.since(LogTime::from_ms(claim.since_ms)).alert_after(STALLED_RESTART_FOR))
+    });
+    problems.collect()
 }

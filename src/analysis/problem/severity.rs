@@ -76,7 +76,7 @@ impl ProblemKind {
             Self::NoMetrics => (Warning, "Pool gets no metrics"),
             Self::UnusedMachines => (Warning, "New machines stay unused"),
             Self::UnusedReservation => (Warning, "Reservation stays unused"),
-            Self::JobNotStarting => (Warning, "Job does not start on idle nodes"),
+            Self::JobNotStarting => (Warning, "Job does not start"),
             Self::Orphans => (Warning, "Many machines have no record"),
             Self::Rollout => (Warning, "Failures have stopped a rollout"),
             Self::HealthRule => (Warning, "Health rule fails"),

@@ -2,7 +2,9 @@
 
 use std::{collections::BTreeMap, sync::Arc};
 
-use navarch_fleet::{ConditionSource, FleetState, Instance, LogTime, Node, Occupancy};
+use navarch_fleet::{
+    ConditionSource, FleetState, Instance, LogTime, Node, Occupancy, scales_by_demand,
+};
 use navarch_proto::fleet::{LearnedShapes, PoolSpec, not_ready::Verdict};
 use navarch_provider::{catalogue::abstract_type, drift::Drift};
 use navarch_scheduler::{SchedulerNode, learn};
@@ -101,17 +103,22 @@ impl SchedulerView {
         }
     }
 
-    /// Notes the nodes without a job that another witness finds busy.
+    /// Notes the nodes without a job that another witness finds busy, in the pools that follow their demand.
     pub(super) fn note_occupied(&mut self, fleet: &FleetState, schedulers: &Schedulers) {
+        if self.snapshot.waiting.is_empty() {
+            return;
+        }
         let now = LogTime::from_ms(self.at_ms);
-        let name = |id: &String| {
-            let seen = self
-                .node(id)
-                .filter(|seen| seen.work.is_empty() && !self.snapshot.waiting.is_empty())?;
-            matches!(schedulers.observe(fleet, fleet.node(id)?, now).occupancy, Occupancy::Busy(_))
-                .then(|| seen.name.clone())
-        };
-        self.occupied = self.indexes.keys().filter_map(name).collect();
+        let occupied = self.matched(fleet).filter(|(node, seen)| {
+            seen.work.is_empty()
+                && node
+                    .pool
+                    .as_ref()
+                    .and_then(|pool| fleet.pool_spec(pool.as_str()))
+                    .is_some_and(scales_by_demand)
+                && matches!(schedulers.observe(fleet, node, now).occupancy, Occupancy::Busy(_))
+        });
+        self.occupied = occupied.map(|(_, seen)| seen.name.clone()).collect();
     }
 
     fn is_ready(&self, node: &Node, seen: &SchedulerNode) -> bool {

@@ -58,14 +58,12 @@ pub(super) async fn update(
 ) {
     let fleet = leader.view().fleet;
     let is_off = |node: &Node, seen| {
-        let (at, now) = (
-            schedulers.liveness.witnesses().powered_off_at(node.number),
-            LogTime::from_ms(leader.now_ms()),
-        );
-        at.is_some_and(|at| node.is_powered_off(at, now)) && awaits_release(&fleet, node, seen, now)
+        let now = LogTime::from_ms(leader.now_ms());
+        schedulers.liveness.witnesses().is_powered_off(node, now)
+            && awaits_release(&fleet, node, seen, now)
     };
     let mut calls = 0;
-    for (node, seen) in view.indexes.keys().filter_map(|id| fleet.node(id).zip(view.node(id))) {
+    for (node, seen) in view.matched(&fleet) {
         let is_marked = seen.ownership.out_of_service == Some(OutOfService::ByUs);
         let is_back = seen.is_responding || !node.is_lost();
         if calls < CALLS && if is_marked { is_back } else { is_off(node, seen) } {

@@ -272,7 +272,8 @@ impl Planner<'_> {
         }
     }
 
-    /// Returns the jobs that are evicted as dead. One that has crashed does not wait until that `is_due`.
+    /// Returns the jobs that are evicted as dead. One that has crashed on a stopped GPU does not wait until
+    /// that `is_due`.
     pub(super) fn dead_jobs<'b>(
         &self,
         node: &Node,
@@ -287,9 +288,12 @@ impl Planner<'_> {
             // Slurm releases a completing job only if its node is set down.
             true => !self.ends_single_jobs,
             false => {
+                let has_crashed = job.crashed_ms.is_some_and(|at| at >= failed_ms);
                 !job.is_protected
-                    && ((is_due && gpus.is_stopped(job))
-                        || job.crashed_ms.is_some_and(|at| at >= failed_ms))
+                    && match is_due {
+                        true => has_crashed || gpus.is_stopped(job),
+                        false => has_crashed && gpus.is_stopped(job),
+                    }
             }
         };
         let dead: Vec<_> = seen.work.iter().filter(is_dead).collect();

@@ -34,8 +34,8 @@ pub(super) struct Hit<'a> {
 }
 
 /// Returns whether a job ended before a failure at `at_ms`, and so for another reason.
-pub(super) fn ended_before(ended: &EndedWork, at_ms: u64) -> bool {
-    ended.ended_ms.saturating_add(ROUNDING_MS) <= at_ms
+pub(super) fn ended_before(ended_ms: u64, at_ms: u64) -> bool {
+    ended_ms.saturating_add(ROUNDING_MS) <= at_ms
 }
 
 /// Returns the hits of this poll. A job has one for each of its failed nodes, and may have more.
@@ -105,7 +105,7 @@ fn of_gpus<'a>(
         let fault = gpus.stopping_fault(job)?;
         let at_ms = failed_at_ms(fault);
         let was_there = match ended_ms {
-            Some(ms) if ms.saturating_add(ROUNDING_MS) <= at_ms => false,
+            Some(ms) if ended_before(ms, at_ms) => false,
             // Only the jobs that are still remembered can settle such a close call.
             Some(ms) if ms < at_ms && fault.first_seen.plus_ms(REMEMBER_MS) <= now => false,
             Some(_) => !was_succeeded(job, at_ms),
@@ -143,10 +143,7 @@ fn of_machine(
             .then(|| (Basis::Down, "its provider says that the machine is gone".to_owned()));
     }
     let seen = seen.filter(|seen| node.is_lost() || !seen.is_responding)?;
-    let is_off = heartbeats
-        .witnesses()
-        .powered_off_at(node.number)
-        .is_some_and(|at| node.is_powered_off(at, now));
+    let is_off = heartbeats.witnesses().is_powered_off(node, now);
     let scheduler = view.name;
     Some(match &node.liveness {
         _ if fleet.is_silence_expected(node, now) => return None,

@@ -3,7 +3,7 @@
 use std::collections::{HashMap, HashSet};
 
 use navarch_proto::{api::JobRecord, fleet::JobClaim};
-use navarch_scheduler::{EndedWork, SchedulerNode, Work};
+use navarch_scheduler::{EndedWork, SchedulerNode, WaitingWork, Work};
 
 use super::view::SchedulerView;
 
@@ -15,7 +15,7 @@ pub(super) enum Fate<'a> {
     /// The job has ended without a further run.
     Ended(&'a EndedWork),
     /// The job has been requeued.
-    Waiting,
+    Waiting(&'a WaitingWork),
     /// The next run began at this time, in milliseconds.
     Again(u64),
     /// The scheduler does not list the job.
@@ -29,7 +29,7 @@ pub(super) struct Fates<'a> {
     /// By job ID.
     running: HashMap<&'a str, Vec<&'a Work>>,
     ended: HashMap<&'a str, &'a EndedWork>,
-    waiting: HashSet<&'a str>,
+    waiting: HashMap<&'a str, &'a WaitingWork>,
     /// By the UID of the Pods' owner.
     owned: HashMap<String, Owned<'a>>,
 }
@@ -65,12 +65,8 @@ impl<'a> Fates<'a> {
         }
         let ended = snapshot.ended.iter().map(|one| (one.work.id.as_str(), one));
         fates.ended = ended.filter(|(id, _)| ids.contains(id)).collect();
-        fates.waiting = snapshot
-            .waiting
-            .iter()
-            .map(|one| one.id.as_str())
-            .filter(|id| ids.contains(id))
-            .collect();
+        let waiting = snapshot.waiting.iter().map(|one| (one.id.as_str(), one));
+        fates.waiting = waiting.filter(|(id, _)| ids.contains(id)).collect();
         fates
     }
 
@@ -92,8 +88,9 @@ impl<'a> Fates<'a> {
             (Some(ended), ..) => Fate::Again(ended.work.started_ms),
             (None, Some(run), _) => Fate::Running(run),
             (None, None, Some(next)) => Fate::Again(next.started_ms),
-            (None, None, None) if self.waiting.contains(job.id.as_str()) => Fate::Waiting,
-            (None, None, None) => Fate::Unknown,
+            (None, None, None) => {
+                self.waiting.get(job.id.as_str()).copied().map_or(Fate::Unknown, Fate::Waiting)
+            }
         }
     }
 

@@ -8,10 +8,7 @@ use navarch_proto::api::JobRecord;
 use navarch_scheduler::{Snapshot, Work};
 use navarch_store::witnesses::JobFinder;
 
-use super::{
-    schedulers::Polls,
-    view::{MAX_AGE_MS, SchedulerView},
-};
+use super::{schedulers::Polls, view::SchedulerView};
 use crate::notify::notifiers::schedulers;
 
 pub(super) struct PolledJobs(pub(super) Polls);
@@ -26,9 +23,7 @@ impl JobFinder for PolledJobs {
     ) -> Result<Vec<KnownJob>, String> {
         let (mut found, mut failure) = (Vec::new(), None);
         for spec in schedulers(fleet) {
-            let poll =
-                self.0.lock().iter().find(|(known, _)| known == spec).map(|(_, poll)| poll.clone());
-            let poll = poll.filter(|one| now.as_ms() <= one.at_ms.saturating_add(MAX_AGE_MS));
+            let poll = self.0.last(spec).filter(|one| one.is_recent(now.as_ms()));
             let view = poll.map_or_else(
                 || Err(format!("this replica has no recent answer from {}", spec.r#type)),
                 |one| one.what,
@@ -62,11 +57,8 @@ impl SchedulerView {
     }
 
     fn known_jobs(&self, fleet: &FleetState, snapshot: &Snapshot, name: &str) -> Vec<KnownJob> {
-        let by_name: HashMap<_, _> = self
-            .indexes
-            .keys()
-            .filter_map(|id| Some((&self.node(id)?.name, (fleet.node(id)?, self.node(id)?))))
-            .collect();
+        let by_name: HashMap<_, _> =
+            self.matched(fleet).map(|(node, seen)| (&seen.name, (node, seen))).collect();
         let add_node = |known: &mut KnownJob, job: &Work, name: &String| match by_name.get(name) {
             Some((node, seen)) => known
                 .nodes

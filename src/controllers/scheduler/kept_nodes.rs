@@ -67,7 +67,7 @@ fn is_due(planner: &mut Planner<'_>, claim: &JobClaim, fate: Fate<'_>) -> bool {
                 claim.basis() < Basis::Down || safeguard(planner, node).is_none()
             }
             // A breaker does not stop this, because it ends nothing.
-            (Fate::Waiting, _) => {
+            (Fate::Waiting(_), _) => {
                 fleet.mode_of(node) == Mode::Repair && fleet.pause_of_node(node).is_none()
             }
             (Fate::Again(_) | Fate::Unknown, _) => false,
@@ -79,8 +79,8 @@ struct Stock<'a> {
     fleet: &'a FleetState,
     /// The usable nodes that are kept, or that Navarch is about to uncordon.
     held: Vec<Candidate<'a>>,
-    /// The usable nodes that have jobs.
-    busy: Vec<Candidate<'a>>,
+    /// The usable nodes of each job, by its number.
+    busy: BTreeMap<&'a str, Vec<Candidate<'a>>>,
     /// The IDs of the failed nodes that have had their spare.
     covered: BTreeSet<String>,
 }
@@ -118,9 +118,9 @@ impl<'a> Stock<'a> {
                 one.seen.cordoned_by_us.is_none()
                     && one.seen.is_responding
                     && !known.contains(&one.seen.name)
-                    && one.seen.work.iter().any(|job| job.cgroup == claim.number)
             };
-            let others: Vec<_> = self.busy.iter().filter(is_other).copied().collect();
+            let own = self.busy.get(claim.number.as_str()).into_iter().flatten();
+            let others: Vec<_> = own.filter(is_other).copied().collect();
             nodes.splice(0..0, others);
         }
     }
@@ -138,14 +138,13 @@ fn plan<'a>(
     if claims.is_empty() {
         return Vec::new();
     }
-    let listed = view
-        .indexes
-        .keys()
-        .filter_map(|id| Some(Candidate { node: fleet.node(id)?, seen: view.node(id)? }));
+    let listed = view.matched(fleet).map(|(node, seen)| Candidate { node, seen });
     held.extend(listed.clone().filter(|one| one.seen.kept_for.is_some()));
     held.retain(|one| is_usable(fleet, one.node) && !view.opened.contains(one.node.id.as_str()));
-    let busy =
-        listed.filter(|one| !one.seen.work.is_empty() && is_usable(fleet, one.node)).collect();
+    let mut busy = BTreeMap::<&str, Vec<_>>::new();
+    for one in listed.filter(|one| is_usable(fleet, one.node)) {
+        one.seen.work.iter().for_each(|job| busy.entry(&job.cgroup).or_default().push(one));
+    }
     let covered =
         claims.values().flat_map(|one| one.failed_node_ids.iter().take(one.spares as usize));
     let mut stock = Stock { fleet, held, busy, covered: covered.cloned().collect() };
@@ -205,11 +204,8 @@ pub(super) fn add_named(planner: &Planner<'_>, before: &Claims, claims: &mut Cla
     if naming.peek().is_none() {
         return;
     }
-    let by_name: BTreeMap<_, _> = view
-        .indexes
-        .keys()
-        .filter_map(|id| Some((&view.node(id)?.name, fleet.node(id)?)))
-        .collect();
+    let by_name: BTreeMap<_, _> =
+        view.matched(fleet).map(|(node, seen)| (&seen.name, node)).collect();
     for work in naming {
         let nodes: Vec<_> = work.named_nodes.iter().filter_map(|name| by_name.get(name)).collect();
         let known = before.get(&work.id).filter(|claim| claim.basis() == Basis::Named);

@@ -159,8 +159,7 @@ impl Schedulers {
         now_ms: u64,
     ) -> Option<Protection> {
         let Liveness::Lost(loss) = &node.liveness else { return None };
-        let off_at = self.liveness.witnesses().powered_off_at(node.number);
-        if off_at.is_some_and(|at| node.is_powered_off(at, LogTime::from_ms(now_ms))) {
+        if self.liveness.witnesses().is_powered_off(node, LogTime::from_ms(now_ms)) {
             return None;
         }
         match self.of_any(fleet, node.pool.as_ref(), now_ms) {

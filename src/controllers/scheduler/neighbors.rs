@@ -49,8 +49,8 @@ impl SchedulerView {
                 && seen.joined_ms.is_some_and(|ms| self.at_ms < ms.saturating_add(WAKE_MS))
                 && silent_from_ms() < self.at_ms
         };
-        let listed = self.indexes.keys().filter_map(|id| fleet.node(id).zip(self.node(id)));
-        let asleep = listed.filter(|(node, seen)| is_asleep(seen) || is_waking(node, seen));
+        let asleep =
+            self.matched(fleet).filter(|(node, seen)| is_asleep(seen) || is_waking(node, seen));
         self.asleep = asleep.map(|(node, _)| node.id.to_string()).collect();
     }
 

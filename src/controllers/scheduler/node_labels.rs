@@ -37,11 +37,10 @@ impl Controller for NodeLabels {
             let Some(view) = view.filter(|_| spec.kubernetes.is_some()) else { continue };
             let Ok(scheduler) = self.0.scheduler(&fleet, spec) else { continue };
             let (mut reported, mut changes) = (Vec::new(), Vec::new());
-            for id in view.indexes.keys() {
-                let (Some(node), Some(seen)) = (fleet.node(id), view.node(id)) else { continue };
+            for (node, seen) in view.matched(&fleet) {
                 let (switches, nvlink_domain) = labeled_location(seen);
-                let location = MachineLocation::new(id, switches, nvlink_domain);
-                reported.push((&**node, location.path, location.nvlink_domain));
+                let location = MachineLocation::new(node.id.as_str(), switches, nvlink_domain);
+                reported.push((node, location.path, location.nvlink_domain));
                 let pool = node.pool.as_ref().and_then(|pool| fleet.pool_spec(pool.as_str()));
                 let topology = pool.and_then(|pool| pool.topology.as_ref());
                 let topology = topology.filter(|_| fleet.mode_of(node) > Mode::Observe);

@@ -94,8 +94,7 @@ pub(super) async fn update(
     report: &mut Report,
 ) {
     let mut due = Vec::new();
-    for id in view.indexes.keys() {
-        let (Some(node), Some(seen)) = (fleet.node(id), view.node(id)) else { continue };
+    for (node, seen) in view.matched(fleet) {
         for change in changes(fleet, node, seen) {
             due.push((seen.name.as_str(), change));
         }

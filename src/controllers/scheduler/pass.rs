@@ -249,9 +249,8 @@ impl Pass {
         let mut planner = Planner { fleet, view, gate: fleet.gate(now), now, ends_single_jobs };
         let (mut before, mut tasks, mut notices) =
             (std::mem::take(&mut self.memory.evicted), Vec::new(), Vec::new());
-        for id in view.indexes.keys() {
-            let (Some(node), Some(seen)) = (fleet.node(id), view.node(id)) else { continue };
-            let mut evicted = before.remove(id).unwrap_or_default();
+        for (node, seen) in view.matched(fleet) {
+            let mut evicted = before.remove(node.id.as_str()).unwrap_or_default();
             let orders = planner.orders(node, seen, &mut evicted);
             let draining =
                 matches!(node.scheduling_state, SchedulingState::Draining(_)).then(|| {

@@ -32,6 +32,10 @@ pub(super) const KEEP_MS: u64 = 600_000;
 const CRASH_WITHIN_MS: u64 = 35 * 60_000;
 /// How long the successor of a Pod is awaited. Its owner may have given up.
 const SUCCESSOR_WITHIN_MS: u64 = 24 * 3_600_000;
+/// How long after its failure a requeued job may wait before that is a problem.
+const WAIT_MS: u64 = 30 * 60_000;
+/// How long a job that could not be requeued is a problem.
+const REPORTED_MS: u64 = 3_600_000;
 /// How long after a claim has changed the scheduler is polled more often.
 const URGENT_MS: u64 = 60_000;
 
@@ -196,7 +200,6 @@ fn note(claims: &mut Claims, hit: &Hit<'_>, fleet: &FleetState, now: LogTime) {
         }
         claim.job = Some(JobRecord { pool: known.pool.clone(), ..record });
         (claim.basis, claim.until_ms) = (basis.into(), now.as_ms() + KEEP_MS);
-        hit.node_name.clone_into(&mut claim.node_name);
     }
 }
 
@@ -232,6 +235,15 @@ impl Step {
     fn gives_up(why: String) -> Self {
         Self { stays: false, outcome: Some((JobOutcome::NotRestarted, why)) }
     }
+
+    /// Gives up a job that should have been requeued. Its claim stays, so that the problem does.
+    fn abandons(claim: &mut JobClaim, now: LogTime) -> Self {
+        if claim.obstacle.is_empty() {
+            "no leader could requeue it within 10 minutes".clone_into(&mut claim.obstacle);
+        }
+        claim.given_up_ms = now.as_ms();
+        Self { stays: true, ..Self::gives_up(claim.obstacle.clone()) }
+    }
 }
 
 impl Round<'_, '_> {
@@ -250,14 +262,23 @@ impl Round<'_, '_> {
                     && view.node(node.id.as_str()).is_some_and(|seen| seen.is_responding);
                 Step::stays_if(is_hit || (is_failure && (job.stuck_at_ms.is_some() || !is_back)))
             }
-            Fate::Ended(ended) if ended_before(ended, claim.since_ms) => Step::stays_if(false),
+            Fate::Ended(_) | Fate::Unknown if claim.given_up_ms > 0 => {
+                Step::stays_if(now.as_ms() < claim.given_up_ms + REPORTED_MS)
+            }
+            Fate::Ended(ended) if ended_before(ended.ended_ms, claim.since_ms) => {
+                Step::stays_if(false)
+            }
             Fate::Ended(ended) if claim.basis() < Basis::Down => {
                 Step::stays_if(is_hit && ended.has_failed)
             }
             Fate::Ended(ended) => self.requeue(claim, node, ended).await,
             _ if !is_failure => Step::stays_if(false),
-            Fate::Waiting => {
-                claim.obstacle.clear();
+            Fate::Waiting(work) => {
+                let is_late =
+                    work.not_for_machines.is_none() && claim.since_ms + WAIT_MS <= now.as_ms();
+                let obstacle =
+                    if is_late { "it was requeued, and is still waiting for nodes" } else { "" };
+                (claim.obstacle, claim.given_up_ms) = (obstacle.to_owned(), 0);
                 Step::stays_if(true)
             }
             Fate::Again(at_ms) => {
@@ -266,7 +287,7 @@ impl Round<'_, '_> {
                 let when = format!("{seconds} s after the failure of node {}: {reason}", node.id);
                 Step { stays: false, outcome: Some((JobOutcome::RanAgain, when)) }
             }
-            Fate::Unknown if !claim.obstacle.is_empty() => Step::gives_up(claim.obstacle.clone()),
+            Fate::Unknown if !claim.obstacle.is_empty() => Step::abandons(claim, now),
             Fate::Unknown => Step::stays_if(
                 !claim.owner.is_empty() && now.as_ms() < claim.since_ms + SUCCESSOR_WITHIN_MS,
             ),
@@ -283,10 +304,7 @@ impl Round<'_, '_> {
             return Step::gives_up("it failed more than 35 minutes after its node".to_owned());
         }
         if now.as_ms() > ended.ended_ms.saturating_add(KEEP_MS).max(claim.until_ms) {
-            let why = Some(claim.obstacle.as_str()).filter(|why| !why.is_empty());
-            return Step::gives_up(
-                why.unwrap_or("no leader could requeue it within 10 minutes").to_owned(),
-            );
+            return Step::abandons(claim, now);
         }
         if let Some(why) = safeguard(self.planner, node) {
             claim.obstacle = why;

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
-use navarch_analysis::reliability;
+use navarch_analysis::{ProblemKind, list_problems, reliability};
 use navarch_fleet::{LogTime, NodeState};
 use navarch_proto::{
     api::{GetReliabilityRequest, JobOutcome},
-    fleet::{PoolSpec, Workload},
+    fleet::{PauseFleet, PoolSpec, Workload, proposal::Kind},
 };
 use navarch_provider::MachineState;
 use navarch_scheduler::{Owner, WaitingWork, Work};
@@ -55,6 +55,13 @@ impl Cluster {
             Work { attempt: "1".to_owned(), started_ms: self.fleet.world.now_ms(), ..training() };
         self.scheduler.edit(|snapshot| snapshot.waiting.clear());
         self.scheduler.change(node, |node| node.work = vec![next]);
+    }
+
+    /// Returns the text of the problem about jobs that do not run again.
+    fn problem(&self) -> Option<String> {
+        let (fleet, now) = (self.fleet.world.fleet(), LogTime::from_ms(self.fleet.world.now_ms()));
+        let mut all = list_problems(&fleet, now).into_iter();
+        all.find(|one| one.kind == ProblemKind::JobNotStarting).map(|one| one.text)
     }
 
     /// Discards what the leader remembers about the scheduler.
@@ -144,6 +151,7 @@ async fn crashed_job_that_a_safeguard_holds_is_given_up_with_the_reason() {
         (last.outcome(), &*last.reason),
         (JobOutcome::NotRestarted, "`scheduler.fatal_deadline` is off")
     );
+    assert_eq!(cluster.problem(), None, "the configuration asks for this");
 }
 
 #[tokio::test(flavor = "current_thread")]
@@ -185,13 +193,52 @@ async fn pod_has_run_again_once_its_owner_has_a_newer_one() {
     assert_eq!(cluster.fleet.world.events("job-ran-again").len(), 1);
 }
 
+#[rstest]
+#[case::stopped_gpu(0, &["evict training"])]
+#[case::other_gpu(1, &[])]
 #[tokio::test(flavor = "current_thread")]
-async fn pod_that_keeps_crashing_waits_for_no_deadline() {
-    let mut cluster = Cluster::running(vec![training()]).await;
+async fn pod_that_keeps_crashing_on_a_stopped_gpu_waits_for_no_deadline(
+    #[case] gpu: u32,
+    #[case] expected: &[&str],
+) {
+    let mut cluster = Cluster::running(vec![job("training", &[gpu])]).await;
     cluster.lose_gpu().await;
     let crashed_ms = Some(cluster.fleet.world.now_ms());
     cluster.scheduler.change("n1", |node| node.work[0].crashed_ms = crashed_ms);
-    assert_eq!(cluster.calls_within(15, "evict").await, ["evict training"]);
+    assert_eq!(cluster.calls_within(15, "evict").await, expected);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn requeued_job_is_a_problem_once_it_has_waited_for_long() {
+    let mut cluster = Cluster::running(vec![training()]).await;
+    cluster.lose_gpu().await;
+    cluster.end_job("FAILED");
+    cluster.calls_within(1_700, "").await;
+    assert_eq!(cluster.problem(), None);
+    cluster.calls_within(200, "").await;
+    assert!(cluster.problem().unwrap().contains("waiting for nodes"));
+    cluster.start_again("n2");
+    cluster.calls_within(10, "").await;
+    assert_eq!(cluster.problem(), None);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn job_that_could_not_be_requeued_is_a_problem_for_an_hour() {
+    let mut cluster = Cluster::running(vec![training()]).await;
+    cluster
+        .fleet
+        .world
+        .accept(Kind::PauseFleet(PauseFleet { paused: true, ..PauseFleet::default() }));
+    cluster.lose_gpu().await;
+    cluster.end_job("FAILED");
+    assert_eq!(cluster.calls_within(3_600, "requeue").await, NO_CALLS);
+    cluster.scheduler.edit(|snapshot| snapshot.ended.clear());
+    cluster.forget();
+    cluster.calls_within(10, "").await;
+    assert!(cluster.problem().unwrap().contains("paused"));
+    cluster.calls_within(700, "").await;
+    assert_eq!(cluster.problem(), None);
+    assert_eq!(cluster.fleet.world.events("job-not-restarted").len(), 1);
 }
 
 #[rstest]

@@ -12,7 +12,7 @@ use navarch_store::{leader::LeaderSession, liveness::Liveness};
 use super::{
     job_finder::PolledJobs,
     testimony,
-    view::{MAX_AGE_MS, PollResult, SchedulerView},
+    view::{PollResult, SchedulerView},
 };
 
 /// Each scheduler's latest poll result. Not kept across leader sessions, so a new leader polls
@@ -23,7 +23,14 @@ pub(crate) struct Schedulers {
     pub(crate) liveness: Arc<Liveness>,
 }
 
-pub(super) type Polls = Arc<Mutex<Vec<(NotifierSpec, PollResult)>>>;
+#[derive(Clone, Default)]
+pub(super) struct Polls(Arc<Mutex<Vec<(NotifierSpec, PollResult)>>>);
+
+impl Polls {
+    pub(super) fn last(&self, spec: &NotifierSpec) -> Option<PollResult> {
+        self.0.lock().iter().find(|(known, _)| known == spec).map(|(_, poll)| poll.clone())
+    }
+}
 
 /// The latest information from a pool's scheduler.
 #[derive(Clone, Debug)]
@@ -49,16 +56,12 @@ impl Schedulers {
     /// Creates an empty set of poll results, and makes it a witness in `liveness`.
     pub(crate) fn new(liveness: Arc<Liveness>) -> Self {
         let polls = Polls::default();
-        let shared = Arc::clone(&polls);
+        let shared = polls.clone();
         liveness.witnesses().set_scheduler(Arc::new(move |fleet, node, scope, now| {
-            let spec = fleet.notifier_of(node.pool.as_ref());
-            let all = shared.lock();
-            let poll =
-                all.iter().find(|(known, _)| Some(known) == spec).map(|(_, one)| one.clone());
-            drop(all);
+            let poll = fleet.notifier_of(node.pool.as_ref()).and_then(|spec| shared.last(spec));
             testimony::of(fleet, node, scope, poll, now)
         }));
-        liveness.witnesses().set_job_finder(Arc::new(PolledJobs(Arc::clone(&polls))));
+        liveness.witnesses().set_job_finder(Arc::new(PolledJobs(polls.clone())));
         Self { polls, liveness }
     }
 
@@ -113,7 +116,7 @@ impl Schedulers {
         at_ms: u64,
         what: Result<Arc<SchedulerView>, String>,
     ) {
-        let mut all = self.polls.lock();
+        let mut all = self.polls.0.lock();
         all.retain(|(known, _)| known != spec && named.contains(&known));
         all.push((spec.clone(), PollResult { at_ms, what }));
     }
@@ -130,10 +133,7 @@ impl Schedulers {
 
     /// Returns the result of a scheduler's last poll, if it succeeded recently.
     pub(super) fn recent(&self, spec: &NotifierSpec, now_ms: u64) -> Option<Arc<SchedulerView>> {
-        let all = self.polls.lock();
-        let (_, poll) = all.iter().find(|(known, _)| known == spec)?;
-        let is_recent = now_ms <= poll.at_ms.saturating_add(MAX_AGE_MS);
-        poll.what.as_ref().ok().filter(|_| is_recent).cloned()
+        self.polls.last(spec).filter(|poll| poll.is_recent(now_ms))?.what.ok()
     }
 
     /// Returns whether the node's scheduler reports work on it, or `None` without a recent report.
@@ -155,13 +155,12 @@ impl Schedulers {
         let Some(spec) = fleet.notifier_of(pool).filter(|spec| is_scheduler(spec)) else {
             return SchedulerAnswer::NoScheduler;
         };
-        let all = self.polls.lock();
-        let Some((_, poll)) = all.iter().find(|(known, _)| known == spec) else {
+        let Some(poll) = self.polls.last(spec) else {
             return SchedulerAnswer::NotYet;
         };
         match &poll.what {
             Err(why) => SchedulerAnswer::Silent(why.clone()),
-            Ok(_) if poll.at_ms.saturating_add(MAX_AGE_MS) < now_ms => {
+            Ok(_) if !poll.is_recent(now_ms) => {
                 SchedulerAnswer::Silent(format!("{} has not responded recently", spec.r#type))
             }
             Ok(view) => match view.doubt(pool.map(PoolName::as_str)) {

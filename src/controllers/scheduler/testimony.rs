@@ -9,7 +9,7 @@ use navarch_scheduler::{SchedulerNode, Work};
 
 use super::{
     evictions::Evicted,
-    view::{MAX_AGE_MS, PollResult, SchedulerView},
+    view::{PollResult, SchedulerView},
 };
 
 /// How long to wait for work to end on a node that does not respond to its scheduler. Slurm's
@@ -30,7 +30,7 @@ pub(super) fn of(
     let (answered_at, view) = match poll {
         None => return unknown("the workload scheduler has not been polled yet"),
         Some(PollResult { what: Err(why), .. }) => return unknown(&why),
-        Some(poll) if poll.at_ms.saturating_add(MAX_AGE_MS) < now.as_ms() => {
+        Some(poll) if !poll.is_recent(now.as_ms()) => {
             return unknown("the workload scheduler has not responded recently");
         }
         Some(PollResult { at_ms, what: Ok(view) }) => (LogTime::from_ms(at_ms), view),

@@ -16,13 +16,19 @@ use super::{evictions::Evicted, job_gpus::JobGpus, own_replicas::Hosted};
 
 /// Age in milliseconds after which a scheduler poll result is stale. A result reaches this age only
 /// if several later polls have failed or hung.
-pub(super) const MAX_AGE_MS: u64 = 30_000;
+const MAX_AGE_MS: u64 = 30_000;
 
 #[derive(Clone)]
 pub(super) struct PollResult {
     /// When the scheduler poll ended, in milliseconds.
     pub(super) at_ms: u64,
     pub(super) what: Result<Arc<SchedulerView>, String>,
+}
+
+impl PollResult {
+    pub(super) fn is_recent(&self, now_ms: u64) -> bool {
+        now_ms <= self.at_ms.saturating_add(MAX_AGE_MS)
+    }
 }
 
 /// Why a node's device plugin may not offer all GPUs, although the machine is not at fault.
@@ -112,6 +118,16 @@ impl SchedulerView {
         seen: &'a SchedulerNode,
     ) -> JobGpus<'a> {
         JobGpus::new(fleet, node, seen, self.processes.get(node.id.as_str()))
+    }
+
+    /// Returns the fleet nodes that the scheduler lists, each with its scheduler node, in the order of their IDs.
+    pub(super) fn matched<'a>(
+        &'a self,
+        fleet: &'a FleetState,
+    ) -> impl Iterator<Item = (&'a Node, &'a SchedulerNode)> + Clone {
+        self.indexes
+            .iter()
+            .filter_map(|(id, at)| Some((&**fleet.node(id)?, self.snapshot.nodes.get(*at)?)))
     }
 
     /// Returns the scheduler node that matches a fleet node, if there is one.

@@ -26,8 +26,8 @@ use crate::{KeptNodes, SchedulerError};
 /// How long a job is pending before it may start. Its new credential must be later, in whole seconds,
 /// than the revocation of the old one. Source: `batch_requeue_fini` in `job_mgr.c` of slurmctld.
 const SETTLE_MS: u64 = 1_500;
-/// How long a job stays first in its queue.
-const LIMIT_MS: u64 = 300_000;
+/// How long a job stays first in its queue. Other jobs may have taken its nodes, and have to finish.
+const LIMIT_MS: u64 = 24 * 3_600_000;
 /// How long nodes are kept for a job that does not finish completing.
 const COMPLETING_MS: u64 = 600_000;
 /// How far a job is put ahead of the others, whose priority grows with their age.
@@ -257,8 +257,7 @@ impl Slurm {
                 if self.clock.wall_ms().abs_diff(since_ms) < SETTLE_MS {
                     return Ok(());
                 }
-                self.hurry(&job.to_string(), lag.filter(|_| has_nodes || progress.needs_free_node))
-                    .await?;
+                self.hurry(&job.to_string(), lag).await?;
                 self.keeper.lock().progress.entry(job).or_default().is_eligible = true;
             }
             _ => {}

@@ -194,9 +194,12 @@ fn history(records: &[&JobRecord], now: LogTime) -> Vec<Finding> {
 
 /// Says why a job that has crashed is not running again yet, or never will.
 fn restart(fleet: &FleetState, id: &str, known: &[KnownJob], is_hit: bool) -> Vec<Finding> {
-    let held = fleet.job_claims().filter(|claim| !claim.obstacle.is_empty()).filter_map(|claim| {
+    // A job that was given up has a record with the reason.
+    let held =
+        fleet.job_claims().filter(|claim| !claim.obstacle.is_empty() && claim.given_up_ms == 0);
+    let held = held.filter_map(|claim| {
         let job = claim.job.as_ref().filter(|job| is_job_named(&job.id, id))?;
-        Some(format!("{} has not been requeued yet: {}", job.id, claim.obstacle))
+        Some(format!("{} is not running again yet: {}", job.id, claim.obstacle))
     });
     let barred = known.iter().filter(|job| is_hit && job.has_failed_for_good).map(|job| {
         format!("Slurm may not requeue {}; submit it with `sbatch --requeue`", job.record.id)

@@ -43,7 +43,6 @@ fn bounded(claim: &JobClaim) -> JobClaim {
         job: claim.job.as_ref().map(jobs::bounded),
         node_ids: ids(&claim.node_ids),
         failed_node_ids: ids(&claim.failed_node_ids),
-        node_name: short(&claim.node_name),
         number: short(&claim.number),
         owner: short(&claim.owner),
         obstacle: truncated(&claim.obstacle, MAX_REASON_BYTES).to_owned(),

@@ -70,7 +70,7 @@ impl World {
             work: machine.work(job),
             exit,
             at: now,
-            is_hit: (job.gpus[0] && has_stopped) || !machine.has_live_agent(now),
+            is_hit: (job.gpus[0] && has_stopped) || !machine.is_reachable(now),
             is_known,
             requeues: Vec::new(),
         });
