@@ -118,7 +118,6 @@ pools:
     assert!(checked.status.success(), "{printed}");
     for part in [
         "pools.near.autoscaling.scale_up_at: 0.8 is less than 1 %: utilization is in percent; did you mean 80?",
-        "pools.near.min_nodes: is 0, but an empty pool reports no utilization",
         "pools.far: no instances can be launched: lambda has no equivalent of instance type \"h200-8x\"",
         "providers.racks: cannot reach the provider",
         "gone/ca.pem does not exist on this machine",

@@ -1,7 +1,7 @@
 //! Asks the leader whether nodes have work.
 
 use navarch_client::rpc::GetOccupancy;
-use navarch_proto::api::{GetOccupancyRequest, NodeOccupancy};
+use navarch_proto::api::{GetOccupancyRequest, JobRecord, NodeOccupancy};
 use navarch_util::one_line;
 
 use super::{failure::Failure, invocation::Invocation, output::message};
@@ -24,15 +24,26 @@ pub(crate) async fn occupancy(
     Ok(all)
 }
 
+/// Names a node's work. A drain treats Pods differently, so each is named with what happens to it.
+fn work(node: &NodeOccupancy) -> String {
+    if !node.jobs.iter().any(|job| job.id.starts_with("Pod ")) {
+        return node.message.clone();
+    }
+    let pod = |job: &JobRecord| {
+        let action = if node.replica_ids.contains(&job.id) { "evicts" } else { "waits for" };
+        format!("{} (a drain {action} it)", job.id)
+    };
+    node.jobs.iter().map(pod).collect::<Vec<_>>().join(", ")
+}
+
 /// Prints the jobs that a command would wait for or end.
 pub(crate) async fn print_at_stake(nodes: &[String], invocation: &Invocation) {
     let Ok(all) = occupancy(nodes, invocation).await else {
         return message("the leader did not report which jobs are on the nodes");
     };
-    let line = |NodeOccupancy { node_id, state, message, .. }: &NodeOccupancy| match state.as_str()
-    {
-        "busy" => Some(format!("node {node_id} is running {message}")),
-        "unknown" => Some(format!("node {node_id} may be running jobs: {message}")),
+    let line = |node: &NodeOccupancy| match node.state.as_str() {
+        "busy" => Some(format!("node {} is running {}", node.node_id, work(node))),
+        "unknown" => Some(format!("node {} may be running jobs: {}", node.node_id, node.message)),
         _ => None,
     };
     let lines: Vec<String> = all.iter().filter_map(line).collect();

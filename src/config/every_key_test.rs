@@ -65,6 +65,7 @@ pools:
     max_repurchases_per_hour: 7
     budget: {dollars_a_month: 50000, at: [80%, 100], then: hold}
     cooldown: 0s
+    consolidate: false
     scale_up_cooldown: 30s
     scale_down_cooldown: 20m
     health: {unhealthy_after: 4, repair: [reset-gpu, reboot, replace], preflight: check-gpus, replace_at_once_percent: 30, replace_per_hour_percent: 15}

@@ -102,7 +102,7 @@ pub use provider::provider_type::{LAMBDA_URL, ProviderType};
 #[doc(hidden)]
 pub use rollout::drift::Amount;
 #[doc(hidden)]
-pub use rollout::windows::{LocalHour, MAX_WINDOWS, describe_window, parse_window};
+pub use rollout::windows::{LocalTime, MAX_WINDOWS, describe_times, describe_window, parse_window};
 #[doc(hidden)]
 pub use syntax::address::{Reach, reach};
 #[doc(hidden)]

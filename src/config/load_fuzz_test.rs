@@ -88,7 +88,7 @@ fn fuzz_every_valid_maintenance_window_covers_at_least_one_hour_of_the_week() {
     Target::document("window", &["mon", "UTC", "EST"]).cases(300).seed(seed).check(|input| {
         let Ok(window) = crate::parse_window(&String::from_utf8_lossy(input)) else { return };
         let mut week =
-            (0..168).filter_map(|hour| crate::LocalHour::at(hour * 3_600_000, &window.time_zone));
-        assert!(week.any(|hour| hour.is_within(&window.days, window.start_hour, window.end_hour)));
+            (0..168).filter_map(|hour| crate::LocalTime::at(hour * 3_600_000, &window.time_zone));
+        assert!(week.any(|hour| hour.is_in_maintenance(&window)));
     });
 }

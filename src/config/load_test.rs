@@ -148,26 +148,9 @@ fn dev_config_loads_with_pool_limits_derived_from_node_count(
     #[case] max: u32,
 ) {
     let config = read(&dev_file(nodes));
-    // An empty pool gets a warning, because it reports no utilization that could trigger a
-    // scale-up.
-    assert_eq!(config.warnings.len(), usize::from(nodes == 0), "{:?}", config.warnings);
+    assert_eq!(config.warnings, [""; 0]);
     let pool = pool(&config, "training");
     assert_eq!((pool.min_nodes, pool.max_nodes), (min, max));
-}
-
-#[rstest]
-#[case("{type: predictive}", 1)]
-#[case("{type: composite, strategies: [{type: reactive}, {type: predictive}]}", 1)]
-#[case("{type: composite, strategies: [{type: reactive}, {type: queue}]}", 0)]
-#[case("{type: predictive, fallback: {type: demand}}", 0)]
-fn pool_that_cannot_launch_its_first_machine_produces_a_warning(
-    #[case] strategy: &str,
-    #[case] expected: usize,
-) {
-    let pool = format!("provider: f, instance_type: t, max_nodes: 1, autoscaling: {strategy}");
-    let warnings =
-        read(&format!("providers: {{f: {{type: fake}}}}\npools: {{p: {{{pool}}}}}")).warnings;
-    assert_eq!(warnings.len(), expected, "{warnings:?}");
 }
 
 #[test]

@@ -112,6 +112,18 @@ fn invalid_pool_limits_and_providers_are_rejected(#[case] keys: &str, #[case] ex
     "autoscaling: {type: scheduled, schedule: [{start: 24, end: 1}]}",
     "schedule[0].start: `24` is out of range: 0 to 23"
 )]
+#[case::minute(
+    "autoscaling: {type: scheduled, schedule: [{start: 06:60, end: 9}]}",
+    "schedule[0].start: `06:60` is not a time of day; write one from `00:00` to `23:59`"
+)]
+#[case::after_midnight(
+    "autoscaling: {type: scheduled, schedule: [{start: 6, end: '24:30'}]}",
+    "schedule[0].end: `24:30` is not a time of day"
+)]
+#[case::consolidation_without_demand(
+    "consolidate: true",
+    "consolidate: needs `autoscaling: {type: demand}`"
+)]
 #[case::no_time(
     "autoscaling: {type: scheduled, schedule: [{start: 9, end: 9}]}",
     "are both 9, so the window is empty"

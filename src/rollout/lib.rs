@@ -19,14 +19,17 @@ mod windows;
 
 pub use drift::drift_changes;
 pub use info::{info, nodes_info, progress};
-use navarch_fleet::{FleetState, Node, Now};
+use navarch_fleet::{FleetState, Node, Now, Observed};
 use navarch_proto::fleet::proposal::Kind;
 use navarch_util::counted;
 pub use request::{Prepared, RequestError, max_unavailable, prepare};
-pub use windows::window_wait;
+pub use windows::{is_window_open, window_wait};
 
 /// Returns whether a node has work, or `None` if that is not known.
 pub type IsBusy<'a> = &'a dyn Fn(&Node) -> Option<bool>;
+
+/// Returns a node's work, if the caller knows it.
+pub type Observe<'a> = &'a dyn Fn(&Node) -> Option<Observed>;
 
 /// Returns the proposals that move all rollouts forward now.
 pub fn plan(fleet: &FleetState, now: Now, is_busy: IsBusy<'_>) -> Vec<Kind> {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use navarch_fleet::{FleetState, LogTime, Node, NodeId, Now, Rollout, Step, StepResult};
 use navarch_proto::api::{PlannedNode, RolloutPlan};
 
-use crate::{IsBusy, count, next::Queue, nodes, windows::window_wait};
+use crate::{IsBusy, Observe, count, next::Queue, nodes, windows::window_wait};
 
 const MINUTE_MS: u64 = 60_000;
 const HOUR_MS: f64 = 3_600_000.0;
@@ -15,6 +15,7 @@ pub(crate) fn preview(
     rollout: &Rollout,
     Now { fleet: now, calendar }: Now,
     is_busy: IsBusy<'_>,
+    observe: Observe<'_>,
 ) -> RolloutPlan {
     let queue = Queue::of(fleet, rollout, is_busy);
     let occupied = queue.occupied.iter().filter_map(|(id, _)| fleet.node(id.as_str()));
@@ -35,7 +36,8 @@ pub(crate) fn preview(
     notes.extend(stopped.iter().map(|key| {
         format!("the circuit breaker of {key} is open; its nodes are not updated until it closes")
     }));
-    notes.extend(job_notes(fleet, rollout, &expected, is_busy));
+    let (note, with_jobs) = replica_note(rollout, &expected, observe);
+    notes.extend(note.into_iter().chain(job_notes(fleet, rollout, &with_jobs, is_busy)));
     if !queue.held.is_empty() {
         let held = nodes(queue.held.len());
         notes.push(format!(
@@ -112,6 +114,31 @@ fn concurrency(
     }
     let surge = rollout.spec.max_surge.filter(|surge| *surge > 0).map_or(free, |one| one as usize);
     (free.min(surge).min(expected.len().saturating_sub(1)).max(1), notes)
+}
+
+/// Says what happens to replicas, and returns the nodes that may have other work.
+fn replica_note<'a>(
+    rollout: &Rollout,
+    expected: &[&'a Node],
+    observe: Observe<'_>,
+) -> (Option<String>, Vec<&'a Node>) {
+    let (mut count, mut others) = (0, expected.to_vec());
+    others.retain(|node| {
+        let Some(seen) = observe(node).filter(|seen| !seen.replicas.is_empty()) else {
+            return true;
+        };
+        count += 1;
+        seen.replicas.len() < seen.occupancy.jobs().len()
+    });
+    let limit = match rollout.spec.drain_deadline_ms {
+        0 => String::new(),
+        ms => format!(", or else {} after the drain starts", navarch_config::format_millis(ms)),
+    };
+    let note = format!(
+        "the replicas on {} are evicted, each once another node has room for it{limit}",
+        nodes(count)
+    );
+    ((count > 0).then_some(note), others)
 }
 
 /// Returns warnings about the rollout's effect on running jobs and on the pool's capacity.

@@ -15,7 +15,7 @@ use navarch_provider::drift::Drift;
 use navarch_util::truncated;
 use thiserror::Error;
 
-use crate::{IsBusy, nodes, preview::preview, windows};
+use crate::{IsBusy, Observe, nodes, preview::preview, windows};
 
 const DEFAULT_MAX_UNAVAILABLE: Amount = Amount::Percent(10);
 const DEFAULT_MAX_FAILURES: u32 = 2;
@@ -55,6 +55,7 @@ pub fn prepare(
     request: &StartRolloutRequest,
     now: Now,
     is_busy: IsBusy<'_>,
+    observe: Observe<'_>,
 ) -> Result<Prepared, RequestError> {
     let mut rollout = Rollout::new(RolloutId(0), spec(request)?, Arc::default(), now.fleet);
     let (selected, mut excluded) = (select(fleet, request)?, Vec::new());
@@ -85,7 +86,7 @@ pub fn prepare(
     fleet.check_unclaimed(node_ids.iter().map(String::as_str), None).map_err(Impossible)?;
     set_limits(fleet, &mut rollout, &request.max_unavailable, &request.max_surge)?;
     check_pools(fleet, &rollout, now.calendar)?;
-    let plan = RolloutPlan { excluded, ..preview(fleet, &rollout, now, is_busy) };
+    let plan = RolloutPlan { excluded, ..preview(fleet, &rollout, now, is_busy, observe) };
     Ok(Prepared { proposal: StartRollout { spec: Some(rollout.spec), node_ids }, plan })
 }
 

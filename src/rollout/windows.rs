@@ -1,4 +1,4 @@
-use navarch_config::LocalHour;
+use navarch_config::LocalTime;
 use navarch_fleet::{FleetState, LogTime, PoolName, Rollout};
 use navarch_proto::fleet::MaintenanceWindow;
 
@@ -9,16 +9,19 @@ const STEP_MS: u64 = 900_000;
 /// time can skip one, so the search covers a second week.
 const HORIZON_MS: u64 = 15 * 86_400_000;
 
+/// Returns whether a time is inside one of the maintenance windows. An empty list allows any time.
+pub fn is_window_open(windows: &[MaintenanceWindow], at: LogTime) -> bool {
+    let covers = |one: &MaintenanceWindow| {
+        LocalTime::at(at.as_ms(), &one.time_zone).is_some_and(|time| time.is_in_maintenance(one))
+    };
+    windows.is_empty() || windows.iter().any(covers)
+}
+
 /// Returns the earliest time from `now` on that is inside a maintenance window of both lists. An
 /// empty list allows any time.
 fn first_open(lists: [&[MaintenanceWindow]; 2], now: LogTime) -> Option<LogTime> {
-    let is_open = |at: &u64| {
-        let covers = |one: &MaintenanceWindow| {
-            let hour = LocalHour::at(*at, &one.time_zone);
-            hour.is_some_and(|hour| hour.is_within(&one.days, one.start_hour, one.end_hour))
-        };
-        lists.iter().all(|windows| windows.is_empty() || windows.iter().any(covers))
-    };
+    let is_open =
+        |at: &u64| lists.iter().all(|windows| is_window_open(windows, LogTime::from_ms(*at)));
     let first = now.as_ms() / STEP_MS + 1;
     let later = (first..first + HORIZON_MS / STEP_MS).map(|step| step * STEP_MS);
     [now.as_ms()].into_iter().chain(later).find(is_open).map(LogTime::from_ms)

@@ -267,7 +267,12 @@ fn schedule_window_in_a_composite_opens_during_a_cooldown_as_it_does_alone() {
         let mut pool = Pool::new(&composite("max", &members), seed, 2);
         pool.holds.scale_up_after_ms = u64::MAX;
         let opened = pool.serve(200, HOUR + 1).iter().position(|target| *target == 30);
-        assert_eq!(opened, Some(119), "seed {seed}, {strategy:?}");
+        // The machines are launched ahead by their boot time, in whole minutes.
+        assert_eq!(
+            opened,
+            Some(119 - pool.boot_runs.next_multiple_of(2)),
+            "seed {seed}, {strategy:?}"
+        );
     });
 }
 

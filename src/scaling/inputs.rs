@@ -35,6 +35,7 @@ pub fn to_inputs(view: &PoolView, holds: ScalingHolds) -> DecisionInputs {
         pending_jobs_origin: view.origins.pending_jobs.clone(),
         queue_depth_origin: view.origins.queue_depth.clone(),
         demand: None,
+        floor: None,
     }
 }
 

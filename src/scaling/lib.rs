@@ -12,6 +12,7 @@
 //! | `needs` | [`Needs`]: the metrics that a strategy requires |
 //! | `decision` | [`Decision`]: the target, the effective limits, and the reason |
 //! | `plan` | [`plan_target`]: applies holds and cooldowns to a decision |
+//! | `floor` | raises a decision to what the pool needs |
 //! | `spare_choice` | selects spares by their location in the network |
 //! | `surplus`, `preference`, `scale_down` | select the machines to remove when a pool is above its target |
 //! | `launch_hold` | why a pool's launches are on hold, as text and as a metric label |
@@ -32,6 +33,7 @@ mod composite;
 mod custom_name;
 mod decision;
 mod demand;
+mod floor;
 mod inputs;
 mod launch_hold;
 pub mod metrics_source;
@@ -63,6 +65,8 @@ pub use custom_name::{CustomNameError, check_custom_name};
 pub use decision::{Cause, Decision};
 #[doc(hidden)]
 pub use demand::with_demand;
+#[doc(hidden)]
+pub use floor::with_floor;
 pub use inputs::{from_inputs, to_inputs};
 #[doc(hidden)]
 pub use launch_hold::{LaunchHold, hold_label};

@@ -24,6 +24,7 @@ fn window() -> impl Strategy<Value = Window> {
         end_hour,
         min_nodes: limits.min,
         max_nodes: limits.max,
+        ..Window::default()
     })
 }
 

@@ -1,4 +1,4 @@
-use navarch_config::LocalHour;
+use navarch_config::{LocalTime, describe_times};
 use navarch_proto::fleet::{Scheduled, Window};
 
 use super::{
@@ -6,20 +6,44 @@ use super::{
     view::{Limits, PoolView},
 };
 
-/// Applies the size limits of the first schedule window that matches the current day and hour, then
+const MINUTE_MS: u64 = 60_000;
+/// The longest time by which machines are launched ahead of a window, in minutes.
+const MAX_LEAD_MINUTES: u64 = 120;
+
+/// Returns the first window that is open at a time. One that begins in an hour that the clocks skip opens after it.
+fn window_at(scheduled: &Scheduled, at_ms: u64) -> Option<&Window> {
+    let zone = &scheduled.time_zone;
+    let (now, skipped) = (LocalTime::at(at_ms, zone)?, LocalTime::skipped_at(at_ms, zone));
+    scheduled.schedule.iter().find(|one| {
+        now.is_in_schedule(one)
+            || skipped.is_some_and(|[skipped, before]| {
+                skipped.is_in_schedule(one) && !before.is_in_schedule(one)
+            })
+    })
+}
+
+/// Applies the size limits of the first schedule window that matches the current day and time, then
 /// runs the fallback strategy. Without a fallback, the target is the minimum size, so that an
-/// earlier window's machines are terminated.
+/// earlier window's machines are terminated. A higher minimum applies as soon as its machines must be launched.
 pub(super) fn decide(scheduled: &Scheduled, view: &PoolView) -> Decision {
-    let Some(now) = LocalHour::at(view.now_ms, &scheduled.time_zone) else {
+    if LocalTime::at(view.now_ms, &scheduled.time_zone).is_none() {
         let missing = format!("time zone `{}` is not known to this replica", scheduled.time_zone);
         return Decision::no_data(view, &missing);
-    };
-    let is_open = |one: &&Window| now.is_within(&one.days, one.start_hour, one.end_hour);
-    let window = scheduled.schedule.iter().find(is_open);
-    let mut inner = view.clone();
-    if let Some(window) = window {
-        inner.limits = Limits { min: window.min_nodes, max: window.max_nodes };
     }
+    let limits_of = |window: Option<&Window>| {
+        window.map_or(view.limits, |one| Limits { min: one.min_nodes, max: one.max_nodes })
+    };
+    let current = window_at(scheduled, view.now_ms);
+    let lead = view.provisioning_delay_ms.div_ceil(MINUTE_MS).min(MAX_LEAD_MINUTES);
+    let coming = (1..=lead)
+        .map(|minutes| window_at(scheduled, view.now_ms.saturating_add(minutes * MINUTE_MS)));
+    let coming = coming
+        .max_by_key(|one| limits_of(*one).min)
+        .filter(|one| limits_of(*one).min > limits_of(current).min);
+    let (window, when) = coming.map_or((current, ""), |window| (window, "coming up, "));
+    // The present maximum lasts until its window ends.
+    let (Limits { min, .. }, Limits { max, .. }) = (limits_of(window), limits_of(current));
+    let inner = PoolView { limits: Limits { min, max: max.max(min) }, ..view.clone() };
     let mut decision = match &scheduled.fallback {
         Some(fallback) => super::decide(fallback, &inner),
         None => minimum(&inner),
@@ -30,10 +54,13 @@ pub(super) fn decide(scheduled: &Scheduled, view: &PoolView) -> Decision {
     };
     decision.reason = match window {
         Some(window) => format!(
-            "window {} to {} h {zone} ({} to {} nodes): {}",
-            window.start_hour, window.end_hour, window.min_nodes, window.max_nodes, decision.reason
+            "{when}window {} {zone} ({} to {} nodes): {}",
+            describe_times(window),
+            window.min_nodes,
+            window.max_nodes,
+            decision.reason
         ),
-        None => format!("outside all schedule windows: {}", decision.reason),
+        None => format!("{when}outside all schedule windows: {}", decision.reason),
     };
     decision
 }
@@ -69,6 +96,7 @@ mod tests {
             end_hour,
             min_nodes,
             max_nodes,
+            ..Window::default()
         }
     }
 
@@ -138,6 +166,37 @@ mod tests {
         scheduled.time_zone = "Mars/Olympus".to_owned();
         let unknown = decide(&scheduled, &at("2026-11-02T10:00:00Z", 3));
         assert_eq!((unknown.target, unknown.cause), (3, Cause::NoData));
+    }
+
+    #[test]
+    fn machines_are_launched_ahead_of_a_window_by_their_boot_time_and_stay_until_its_end() {
+        let short = Window { start_minute: 30, end_minute: 35, ..window(&[], 6, 6, 4, 9) };
+        let scheduled = Scheduled { schedule: vec![short], ..Scheduled::default() };
+        for (time, target) in [("06:21", 1), ("06:22", 4), ("06:29", 4), ("06:34", 4), ("06:35", 1)]
+        {
+            let view = PoolView {
+                provisioning_delay_ms: 480_000,
+                ..at(&format!("2026-11-02T{time}:00Z"), 3)
+            };
+            assert_eq!(decide(&scheduled, &view).target, target, "{time}");
+        }
+    }
+
+    #[test]
+    fn window_in_an_hour_that_the_clocks_skip_opens_after_it() {
+        // In Berlin, the clocks jump from 2:00 to 3:00 at 01:00 UTC.
+        for (start, end, time, target) in
+            [(2, 3, "00:59", 1), (2, 3, "01:00", 4), (2, 3, "02:00", 1), (1, 3, "01:00", 1)]
+        {
+            let (schedule, time_zone) =
+                (vec![window(&[], start, end, 4, 9)], "Europe/Berlin".to_owned());
+            let scheduled = Scheduled { schedule, time_zone, fallback: None };
+            assert_eq!(
+                decide(&scheduled, &at(&format!("2027-03-28T{time}:00Z"), 3)).target,
+                target,
+                "{start} {time}"
+            );
+        }
     }
 
     #[test]

@@ -339,7 +339,7 @@ pub struct KeptNodes {
 pub enum Ending {
     /// The job's time on the node is over. It gets its grace period, and nothing can veto that.
     Overdue,
-    /// A fault has stopped the job. It gets a short grace period, and the scheduler may refuse.
+    /// A fault has stopped the job. It gets a short grace period. The scheduler may refuse while the job is ready.
     Dead,
 }
 
@@ -355,6 +355,8 @@ pub struct Snapshot {
     pub nodes: Vec<SchedulerNode>,
     /// Pending work that has not been assigned a node.
     pub waiting: Vec<WaitingWork>,
+    /// Pods that will ask for a node soon. They keep present machines, but launch none.
+    pub arriving: Vec<WaitingWork>,
     /// The work that has ended, as far as the same requests list it.
     pub ended: Vec<EndedWork>,
     /// A warning that the description of the pending work may be inaccurate, with the reason.
@@ -449,6 +451,8 @@ pub struct SchedulerNode {
     /// The resource requests of Pods that are not per-node daemons and do not keep the node busy,
     /// such as `CoreDNS`.
     pub used_by_services: Resources,
+    /// What all Pods but the daemons take from the node, including their [places](WaitingWork::spread) in groups.
+    pub used: Resources,
     /// The name and the [ID](Work::id) of each Pod whose name outlasts it, as a replica's does.
     pub named_pods: Vec<(String, String)>,
     /// The work that is running or terminating on the node, excluding per-node daemons.

@@ -300,7 +300,12 @@ fn refuse(offer: &mut Offer, why: &str) {
 /// Returns the placement of a gang as one job that has its machines to itself.
 fn whole(offer: &Offer) -> Option<Placement> {
     let capacity = offer.fits.iter().find_map(Fit::placement)?.capacity.clone();
-    Some(Placement { nodes: offer.nodes, request: capacity.clone(), capacity })
+    Some(Placement {
+        nodes: offer.nodes,
+        request: capacity.clone(),
+        capacity,
+        spread: BTreeMap::new(),
+    })
 }
 
 /// Returns what a gang waits for if it could not start even with every pool at `max_nodes`.

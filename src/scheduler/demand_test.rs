@@ -39,6 +39,25 @@ fn pending_jobs_are_bin_packed_to_compute_the_required_node_count() {
 }
 
 #[test]
+fn replicas_that_must_be_apart_get_their_machines_at_once_and_share_them_with_others() {
+    let apart = |group: &str, most| WaitingWork {
+        spread: [(group.to_owned(), most)].into(),
+        ..jobs(4, 1, 1)
+    };
+    let shape = shape();
+    for (work, expected) in [
+        (vec![apart("a", 1)], 4),
+        (vec![apart("a", 2)], 2),
+        (vec![apart("a", 1), apart("b", 1), jobs(4, 1, 6)], 4),
+        (vec![apart("a", 1), apart("a", 1)], 8),
+    ] {
+        for shape in [None, Some(&shape)] {
+            assert_eq!(nodes(work.clone(), &[pool(shape)]), [expected], "{work:?}");
+        }
+    }
+}
+
+#[test]
 fn demand_lists_the_pending_jobs_that_more_machines_would_not_help() {
     let pools = [PoolWork { partition: "train", ..pool(None) }];
     let of = |partitions: &[&str], work| WaitingWork {

@@ -73,6 +73,8 @@ pub(crate) struct Placement {
     pub(crate) request: Resources,
     /// The resources of an empty node.
     pub(crate) capacity: Resources,
+    /// See [`WaitingWork::spread`]. A node has all places of a group until a member takes one.
+    pub(crate) spread: Resources,
 }
 
 impl Placement {
@@ -80,7 +82,17 @@ impl Placement {
     pub(crate) fn times_in(&self, free: &Resources) -> u32 {
         let needed = self.request.iter().filter(|(_, amount)| **amount > 0);
         let times = needed.map(|(name, amount)| free.get(name).unwrap_or(&0) / amount).min();
-        u32::try_from(times.unwrap_or(1)).unwrap_or(u32::MAX)
+        let places = self.spread.iter().map(|(group, most)| *free.get(group).unwrap_or(most));
+        u32::try_from(places.fold(times.unwrap_or(1), u64::min)).unwrap_or(u32::MAX)
+    }
+
+    /// Subtracts what `times` copies of the job take from the `free` resources.
+    pub(crate) fn take_from(&self, free: &mut Resources, times: u32) {
+        subtract(free, &self.request, times);
+        for (group, most) in &self.spread {
+            let places = free.entry(group.clone()).or_insert(*most);
+            *places = places.saturating_sub(times.into());
+        }
     }
 
     /// Returns how many copies of the job can share the same nodes. The result is at least 1.
@@ -202,7 +214,12 @@ impl PoolWork<'_> {
             return Fit::No(format!("more nodes than the pool's maximum of {}", self.max_nodes));
         }
         let request = if work.is_exclusive { capacity.clone() } else { request };
-        Fit::Yes(Placement { nodes, request, capacity: capacity.clone() })
+        Fit::Yes(Placement {
+            nodes,
+            request,
+            capacity: capacity.clone(),
+            spread: work.spread.clone(),
+        })
     }
 
     /// Determines how work fits on machines for which at most the GPU count is known.
@@ -222,8 +239,16 @@ impl PoolWork<'_> {
         let capacity = Resources::from([("GPUs".to_owned(), self.gpus_per_node.into())]);
         let shape = NodeShape { resources: capacity, ..NodeShape::default() };
         let (nodes, max_nodes, is_exclusive) = (work.nodes, work.max_nodes, work.is_exclusive);
-        let by_gpus =
-            WaitingWork { per_node, total, nodes, max_nodes, is_exclusive, ..Default::default() };
+        let spread = work.spread.clone();
+        let by_gpus = WaitingWork {
+            per_node,
+            total,
+            spread,
+            nodes,
+            max_nodes,
+            is_exclusive,
+            ..Default::default()
+        };
         let fit = self.place(&by_gpus, &shape);
         match work.per_node.keys().chain(work.total.keys()).all(is_assumed) {
             true => fit,

@@ -12,6 +12,7 @@
 //! | `fit` | whether pending work fits a pool |
 //! | `unit` | which pending work starts together, and on how many machines |
 //! | `demand`, `packing` | [`demands`]: how many machines each pool needs for pending work |
+//! | `room` | [`Room`]: whether the present nodes can take the replicas of others |
 //! | `idle_check` | [`IdleCheck`]: which work keeps waiting beside idle nodes |
 //! | `finished` | [`count_results`]: the jobs and failures of each node |
 //! | `error` | [`SchedulerError`] |
@@ -41,6 +42,7 @@ mod marks;
 mod marks_test;
 mod ownership;
 mod packing;
+mod room;
 mod shape;
 pub mod slurm;
 mod unit;
@@ -60,6 +62,7 @@ pub use self::{
     idle_check::IdleCheck,
     marks::{Mark, Meaning},
     ownership::{DriverUpgrade, NodeConditions, NodeEvent, OutOfService, OwnerRequest, Ownership},
+    room::Room,
     shape::learn,
     waiting::{Gang, Operator, Quota, Rank, Requirement, Resources, Toleration, WaitingWork},
     work::{EndedWork, GpuName, GpuSet, Owner, Signal, Work},

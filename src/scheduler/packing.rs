@@ -1,6 +1,6 @@
 //! First-fit bin packing of jobs onto a pool's empty nodes.
 
-use crate::{Resources, fit::Placement, waiting::subtract};
+use crate::{Resources, fit::Placement};
 
 /// The maximum number of groups of partly used nodes to search, which keeps the run time linear.
 const MAX_OPEN: usize = 256;
@@ -69,7 +69,7 @@ fn fill(
     for (sets, jobs) in [(placed / times, times), (u32::from(rest > 0), rest)] {
         if sets > 0 {
             let mut free = group.free.clone();
-            subtract(&mut free, &job.request, jobs);
+            job.take_from(&mut free, jobs);
             filled.push(Group { sets, nodes_per_set: group.nodes_per_set, free });
         }
     }

@@ -28,6 +28,8 @@ pub struct WaitingWork {
     pub per_node: Resources,
     /// The resources that a job needs in total across its nodes.
     pub total: Resources,
+    /// The groups of Pods that a job belongs to, each with the most members that one node may have.
+    pub spread: Resources,
     /// Whether a job shares its nodes with no other job.
     pub is_exclusive: bool,
     /// Set if the jobs must start together with all other pending work that has the same `id`.
@@ -53,6 +55,15 @@ pub struct WaitingWork {
     /// Why more machines would not start the work, phrased as what it is waiting for. `None` if the
     /// work is waiting only for machines.
     pub not_for_machines: Option<String>,
+}
+
+impl WaitingWork {
+    /// Returns what one job takes from a node: its resources, and a place in each of its groups.
+    pub(crate) fn takes(&self) -> Resources {
+        let mut all = self.per_node.clone();
+        all.extend(self.spread.keys().map(|group| (group.clone(), 1)));
+        all
+    }
 }
 
 /// A limited amount that pending jobs compete for, such as a license.

@@ -1,4 +1,8 @@
+use std::sync::Arc;
+
 use navarch_proto::api::JobRecord;
+
+use crate::WaitingWork;
 
 /// A Slurm job or Kubernetes Pod that runs on a node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -38,7 +42,10 @@ pub struct Work {
     pub can_restart: bool,
     /// Whether it could then use a spare.
     pub can_use_spare: bool,
-    /// Whether another node has room for the work. It is set only for movable work on a cordoned node.
+    /// What the Pod that replaces movable work will need, if that is known.
+    pub successor: Option<Arc<WaitingWork>>,
+    /// Whether movable work has room on another node, or needs none. With a `successor`, only a
+    /// [`Room`](crate::Room) can answer that.
     pub fits_elsewhere: bool,
     /// How long the work may take to exit after it is asked to, in milliseconds.
     pub grace_ms: u64,
@@ -150,6 +157,14 @@ impl Work {
     /// Returns the names by which an agent can identify the work's processes.
     pub fn cgroups(&self) -> impl Iterator<Item = &String> {
         [&self.cgroup, &self.sluid].into_iter().filter(|name| !name.is_empty())
+    }
+
+    /// Returns whether the work is a replica that stops serving if it is evicted without a place to go.
+    pub fn needs_place(&self) -> bool {
+        self.is_movable
+            && !self.has_returned
+            && self.stops_by_ms.is_none()
+            && self.crashed_ms.is_none()
     }
 
     /// Returns whether the work should long have exited.

@@ -170,6 +170,8 @@ def job_without_a_spare_is_first_in_its_queue(bed: Testbed) -> None:
     training = Training(bed)
     site, slurm = training.site, training.slurm
     slurm.drain(training.spare, "new cables")
+    # The small jobs start on the nodes that the job leaves, but this one waits for the same nodes as the job.
+    training.submit("--nodes=3", "--gpus-per-node=8")
     site.machines.lose_gpu(training.failed)
     site.wait("the job's place in the queue", lambda: "navarch:nice=500" in training.show())
     slurm.command("scancel", *training.small)

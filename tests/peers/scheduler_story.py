@@ -222,6 +222,8 @@ class Story:
             time.sleep(WATCH)
             after = (self.group.ledger("terminated"), self.group.nodes("active"))
             assert after == before, f"a machine was drained or terminated while the scheduler was unresponsive: {after}"
+            # An operator's scale-down would remove the machine that the operator has drained. The autoscaler must keep it.
+            self.group.scale(self.size, "1s")
         finally:
             self.scheduler.freeze(False)
         self.log(f"unresponsive scheduler: nothing terminated, and status shows: {why}")

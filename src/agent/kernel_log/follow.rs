@@ -195,6 +195,9 @@ impl Follower {
         let mut last = None;
         let was_emptied =
             self.position.as_ref().is_some_and(|one| one.truncations < end.truncations);
+        if was_emptied {
+            self.faults = Faults::default();
+        }
         for (position, line) in poll.lines {
             let (id, now_ms) = (id_of(&position, &line), self.clock.wall_ms());
             let Some((fault, novelty)) = self.faults.read(&line, &id, now_ms) else { continue };
@@ -438,8 +441,9 @@ mod tests {
         }
     }
 
+    #[rstest::rstest]
     #[tokio::test]
-    async fn same_line_in_an_emptied_file_is_a_new_fault() {
+    async fn same_line_in_an_emptied_file_is_a_new_fault(#[values(false, true)] restarts: bool) {
         let node = Node { directory: tempfile::tempdir().unwrap() };
         node.write("");
         let (outbox, log) = node.start("state").await;
@@ -448,9 +452,17 @@ mod tests {
         until("the XID", || outbox.counts().0 == 1).await;
         fs::write(node.log(), "").unwrap();
         until("the saved position", || outbox.position().is_some_and(|one| one.next == 0)).await;
-        drop((outbox, log));
-        node.write(&fallen("65"));
-        let (outbox, _log) = node.start("state").await;
+        let (outbox, _log) = match restarts {
+            true => {
+                drop((outbox, log));
+                node.write(&fallen("65"));
+                node.start("state").await
+            }
+            false => {
+                node.write(&fallen("65"));
+                (outbox, log)
+            }
+        };
         until("the second XID", || outbox.counts().0 == 2).await;
         let batch = outbox.batch(10).unwrap();
         outbox.acknowledged(&batch);

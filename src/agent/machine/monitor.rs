@@ -6,7 +6,7 @@ use std::{
     time::Duration,
 };
 
-use navarch_agent_protocol::machine_checks::{Action, COMPONENT, HOLD, result};
+use navarch_agent_protocol::machine_checks::{Action, COMPONENT, HOLD};
 use navarch_client::{CallOptions, rpc::GetMachineChecks};
 use navarch_host::{Instant, Mutex, MutexGuard, Spawner};
 use navarch_proto::api::{
@@ -19,6 +19,7 @@ use super::{
     coverage::Coverage,
     custom, gpu_coverage,
     inspector::{Inspector, Paths, Round, SCAN_MS, SLOW_SCAN_MS},
+    results,
     scan::{BOOT_GRACE, Finding, State, rule},
     sensors::{Readout, bmc},
     settled_coverage::SettledCoverage,
@@ -144,11 +145,7 @@ impl Monitor {
             self.inspect(shared, true).await;
         }
         let mut latest = self.latest();
-        // Always report one passing result, so that the control plane can clear earlier machine
-        // check failures even if no check is enabled.
-        let summary = result("machine", "", HealthStatus::Healthy, "the machine was inspected");
-        let problems = latest.results.iter().filter(|one| one.status() != HealthStatus::Healthy);
-        report.results.extend(problems.cloned().chain([summary]));
+        report.results.extend(results::to_report(&latest.results));
         report.machine_facts.clone_from(&latest.facts);
         let mut coverage = latest.coverage.clone();
         gpu_coverage::note(&mut coverage, &shared.probe, &shared.config);

@@ -2,7 +2,7 @@
 //! node unschedulable for `hold_for`, and then requests its repair. The node stays unschedulable
 //! for `release_after` after the problem clears.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use navarch_agent_protocol::machine_checks::{
     Action, CARD, RELEASE_AFTER_MS, Rule, problem, result,
@@ -70,6 +70,20 @@ pub(super) fn conclude<'a>(
         }
     }
     results
+}
+
+/// Returns the results that a health report contains: the problems, and the identity of each card, by which
+/// the control plane notices an exchange. One passing result lets it clear earlier failures even if no check is enabled.
+pub(super) fn to_report(all: &[HealthCheckResult]) -> Vec<HealthCheckResult> {
+    let passing = || result("machine", "", HealthStatus::Healthy, "the machine was inspected");
+    let cards: BTreeSet<_> = all.iter().filter_map(|one| one.details.get(CARD)).collect();
+    let of_cards = cards.into_iter().map(|card| {
+        let mut present = passing();
+        present.details.insert(CARD.to_owned(), card.clone());
+        present
+    });
+    let problems = all.iter().filter(|one| one.status() != HealthStatus::Healthy);
+    problems.cloned().chain(of_cards).chain([passing()]).collect()
 }
 
 /// Returns the worst observation of each check and component. An open problem without one is gone.

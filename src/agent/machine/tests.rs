@@ -199,6 +199,19 @@ async fn card_with_another_guid_does_not_inherit_the_flaps_of_its_slot() {
 }
 
 #[tokio::test]
+async fn health_report_names_the_card_in_each_slot_although_it_has_no_problem() {
+    let mut machine = Machine::new();
+    machine.write("sys/class/infiniband/a/node_guid", "0c42:a103:0000:0001");
+    machine.boot("second", 1_000);
+    machine.after(0);
+    let round =
+        Round { now_ms: 60_000, gpus: Some(Ok(Vec::new())), custom: Vec::new(), waits: true };
+    let results = super::results::to_report(&machine.inspector.unwrap().inspect(&round).0);
+    let cards: Vec<_> = results.iter().filter_map(|one| one.details.get("card")).collect();
+    assert!(matches!(cards[..], [card] if card.ends_with("=0c42a10300000001")), "{results:?}");
+}
+
+#[tokio::test]
 async fn flaps_during_a_boot_or_maintenance_do_not_count_afterward() {
     for is_boot in [true, false] {
         let mut machine = Machine::new();

@@ -1,7 +1,9 @@
 //! Computes the settings of the health checks that an agent runs on its machine. They come from the
 //! pool's configuration, and from the hardware that the majority of similar nodes in the pool have.
 
-use navarch_agent_protocol::machine_checks::{Action, COMPONENT, HOLD, REPAIR, Rule, problem};
+use navarch_agent_protocol::machine_checks::{
+    Action, CARD, COMPONENT, HOLD, REPAIR, Rule, problem,
+};
 use navarch_fleet::{FleetState, Node, Operation, ms_or_zero};
 use navarch_proto::api::{
     GetMachineChecksRequest, GetMachineChecksResponse, HealthCheckResult, HealthStatus,
@@ -60,7 +62,10 @@ fn limit_action(pool: &MachineChecks, result: &mut HealthCheckResult) {
         && let Some(allowed) = pool.checks.get(name).and_then(|set| named(&set.action))
         && allowed < asked
     {
-        *result = problem((name, component), &result.message, allowed, details.contains_key(HOLD));
+        let mut limited =
+            problem((name, component), &result.message, allowed, details.contains_key(HOLD));
+        limited.details.extend(result.details.remove_entry(CARD));
+        *result = limited;
     }
 }
 

@@ -31,7 +31,9 @@ pub(crate) async fn start_rollout(
     let (proposal, plan) = match call.api.store.view().fleet.remembers(&key) {
         true => (StartRollout::default(), None),
         false => {
-            let prepared = navarch_rollout::prepare(&view.fleet, &request, now, &is_busy);
+            let observe =
+                |node: &Node| Some(call.api.liveness.observe(&view.fleet, node, now.fleet));
+            let prepared = navarch_rollout::prepare(&view.fleet, &request, now, &is_busy, &observe);
             let Prepared { proposal, plan } = prepared.map_err(status)?;
             if request.dry_run || proposal.node_ids.is_empty() {
                 let message = StartRolloutResponse { rollout: None, plan: Some(plan) };

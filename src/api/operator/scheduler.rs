@@ -25,14 +25,14 @@ pub(crate) async fn get_occupancy(
     let (view, now) = (call.view().await?, call.now());
     let of_node = |node: &Arc<Node>| {
         let seen = call.api.liveness.observe(&view.fleet, node, now);
+        let jobs: Vec<_> = seen.occupancy.jobs().iter().take(MAX_JOBS).cloned().collect();
+        let ids = jobs.iter().map(|job| &job.id);
         NodeOccupancy {
+            replica_ids: ids.filter(|id| seen.replicas.contains(id)).cloned().collect(),
             node_id: node.id.to_string(),
             state: seen.occupancy.name().to_owned(),
             overdue: node.is_overdue(&seen, now),
-            jobs: match &seen.occupancy {
-                Occupancy::Busy(jobs) => jobs.iter().take(MAX_JOBS).cloned().collect(),
-                _ => Vec::new(),
-            },
+            jobs,
             message: match seen.occupancy {
                 Occupancy::Unknown(why) => why,
                 known => known.work(),

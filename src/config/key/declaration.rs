@@ -86,6 +86,21 @@ impl<T: 'static> Key<T> {
         Self { diff: Box::new(diff), ..self }
     }
 
+    /// Stores the value in another form, such as in several fields of a `P`.
+    pub(crate) fn converted<P: 'static>(self, get: fn(&P) -> T, set: fn(&mut P, T)) -> Key<P> {
+        let Self { info, read, write, diff } = self;
+        Key::<P> {
+            info,
+            read: Box::new(move |section, key, parent| {
+                let mut value = get(parent);
+                read(section, key, &mut value);
+                set(parent, value);
+            }),
+            write: Box::new(move |parent, key| write(&get(parent), key)),
+            diff: Box::new(move |parent, path, leaves| diff(&get(parent), path, leaves)),
+        }
+    }
+
     /// Marks a key of `server` that configures one replica, and is neither exported nor compared.
     pub(crate) fn local(mut self) -> Self {
         self.info.is_local = true;

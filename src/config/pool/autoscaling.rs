@@ -15,7 +15,10 @@ use crate::{
         types::{choice, flag, number, text, texts, whole},
     },
     pool::providers::MAX_NODES,
-    rollout::windows::{LocalHour, check_hours, read_days, read_time_zone},
+    rollout::windows::{
+        LocalTime, check_ends, describe_times, ends_of, read_days, read_time, read_time_zone,
+        time_of_day,
+    },
     syntax::{section::Section, yaml::Yaml},
 };
 
@@ -87,10 +90,14 @@ keys! {
     {
         /// The days on which it starts. Default: every day.
         days: texts().parsed(read_days).summarized() => days;
-        /// The first hour.
-        start: whole(0..=23).required("9").keeps_zero().summarized() => start_hour;
-        /// The hour at which it ends, up to 24.
-        end: whole(0..=24).required("18").keeps_zero().summarized() => end_hour;
+        /// When it starts: an hour, or a time such as `06:30`.
+        start: time_of_day(23, "9").converted(|one: &Window| ends_of(one)[0], |one, time| {
+            (one.start_hour, one.start_minute) = (time / 60, time % 60);
+        });
+        /// When it ends, up to 24.
+        end: time_of_day(24, "18").converted(|one: &Window| ends_of(one)[1], |one, time| {
+            (one.end_hour, one.end_minute) = (time / 60, time % 60);
+        });
         /// The smallest target. Default: the pool's.
         min_nodes: whole(0..=MAX_NODES).keeps_zero().summarized() => min_nodes;
         /// The largest target. Default: the pool's.
@@ -212,20 +219,27 @@ fn read_schedule(section: &Section<'_>, pool: &PoolSpec) -> Vec<Window> {
         Window { min_nodes: pool.min_nodes, max_nodes: pool.max_nodes, ..Window::default() };
     let schedule: Vec<_> =
         windows.iter().map(|window| SCHEDULE_WINDOW.read_over(window, limits.clone())).collect();
-    let mut taken = BTreeSet::new();
+    let (week, mut taken) = (LocalTime::week(schedule.iter().flat_map(ends_of)), BTreeSet::new());
     for (section, window) in windows.iter().zip(&schedule) {
         if window.max_nodes > pool.max_nodes {
             let most = pool.max_nodes;
             section.warning("max_nodes", format!("the pool's max_nodes of {most} still applies"));
         }
-        let hours = LocalHour::week()
-            .enumerate()
-            .filter(|(_, hour)| hour.is_within(&window.days, window.start_hour, window.end_hour));
-        if let shared @ 1.. = hours.filter(|(number, _)| !taken.insert(*number)).count() {
+        let parts = week.iter().enumerate().filter(|(_, (start, _))| start.is_in_schedule(window));
+        let shared: u32 = parts
+            .filter(|(number, _)| !taken.insert(*number))
+            .map(|(_, (_, minutes))| minutes)
+            .sum();
+        if shared > 0 {
+            let shared = if shared.is_multiple_of(60) {
+                format!("{} h", shared / 60)
+            } else {
+                format!("{shared} min")
+            };
             section.warning(
                 "start",
                 format!(
-                    "earlier schedule windows overlap this one for {shared} h a week, and take \
+                    "earlier schedule windows overlap this one for {shared} a week, and take \
                      precedence"
                 ),
             );
@@ -235,7 +249,7 @@ fn read_schedule(section: &Section<'_>, pool: &PoolSpec) -> Vec<Window> {
 }
 
 fn check_window(window: &Section<'_>, Window { min_nodes: min, max_nodes: max, .. }: &mut Window) {
-    check_hours(window);
+    check_ends(window, |key, last_hour| read_time(window, key, last_hour));
     if min > max {
         let key = if window.has("min_nodes") { "min_nodes" } else { "max_nodes" };
         window.problem(key, format!("the window's minimum {min} is more than its maximum {max}"));
@@ -243,9 +257,9 @@ fn check_window(window: &Section<'_>, Window { min_nodes: min, max_nodes: max, .
 }
 
 fn summarize(window: &Window, path: &str, leaves: &mut Leaves) {
-    let Window { days, start_hour: start, end_hour: end, min_nodes, max_nodes, .. } = window;
+    let (Window { days, min_nodes, max_nodes, .. }, times) = (window, describe_times(window));
     let days = if days.is_empty() { "every day".into() } else { format!("[{}]", days.join(", ")) };
-    leaves.put(path, format!("{days} {start} to {end} h: {min_nodes} to {max_nodes} nodes"));
+    leaves.put(path, format!("{days} {times}: {min_nodes} to {max_nodes} nodes"));
 }
 
 fn members<'a>(section: &Section<'a>) -> Vec<Section<'a>> {

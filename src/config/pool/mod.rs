@@ -14,9 +14,8 @@ pub(crate) mod replace;
 pub(crate) mod setup_commands;
 pub(crate) mod spares;
 
-use navarch_proto::fleet::{
-    Autoscaling, Bootstrap, PoolMetricsSpec, PoolSpec, autoscaling::Strategy,
-};
+use navarch_fleet::needs_demand;
+use navarch_proto::fleet::{Bootstrap, PoolSpec};
 
 use self::{
     bootstrap::BOOTSTRAP,
@@ -109,10 +108,12 @@ keys! {
         cooldown: duration_or_zero().default(5 * MINUTE_MS).keeps_zero() => cooldown_ms;
         /// The delay before a scale-up, after a change in either direction. Default: `cooldown`.
         scale_up_cooldown: duration_or_zero().optional() => scale_up_cooldown_ms;
-        /// The delay before a scale-down, after a change in either direction. Default: `cooldown`.
+        /// The delay before a scale-down, after a change or a fall in demand. Default: `cooldown`.
         scale_down_cooldown: duration_or_zero().optional() => scale_down_cooldown_ms;
         /// The scaling strategy. Default: the pool is scaled manually.
         autoscaling: autoscaling::key();
+        /// Whether a machine is released if the others have room for its replicas. Default: `false`.
+        consolidate: flag() => consolidates;
         /// The autoscaler's inputs.
         metrics: METRICS.optional() => metrics;
         /// Repairs and checks. Default: `defaults.health`, key by key.
@@ -148,7 +149,7 @@ keys! {
         /// Where locations are read and published.
         topology: TOPOLOGY.optional().then(topology::drop_default) => topology;
         include: BOOT_DISK.optional_keys() => boot_disk;
-        /// When rollouts may work on the pool. Default: any time.
+        /// When rollouts and consolidation may work on the pool. Default: any time.
         maintenance_windows: MAINTENANCE_WINDOW.list()
             .then(|pool, key, all| windows::check_count(pool, key, all.len()))
             => maintenance_windows;
@@ -215,8 +216,11 @@ fn read_one(section: &Section<'_>, name: &str, known: &Providers, defaults: &Def
     let (min, max) = (pool.min_nodes, pool.max_nodes);
     if min > max {
         section.problem("min_nodes", format!("{min} is more than `max_nodes`, which is {max}"));
-    } else if min == 0 {
-        warn_if_stuck_at_zero(section, pool.autoscaling.as_ref(), pool.metrics.as_ref());
+    }
+    if pool.consolidates && !pool.autoscaling.as_ref().is_some_and(needs_demand) {
+        let message = "needs `autoscaling: {type: demand}`, alone or within another strategy; other strategies \
+                       move replicas whenever they shrink the pool";
+        section.problem("consolidate", message);
     }
     metrics::warn_if_queue_has_no_query(section, &pool);
     boot_files::check(section, &pool);
@@ -241,31 +245,6 @@ fn delivery(section: &Section<'_>, key: &str) -> Option<String> {
         section.problem(key, "cannot be combined with `user_data_file`; keep one of them");
     }
     Some(value)
-}
-
-/// Warns that a pool that scales only on utilization cannot launch its first machine, because an empty
-/// pool reports no utilization.
-fn warn_if_stuck_at_zero(
-    section: &Section<'_>,
-    autoscaling: Option<&Autoscaling>,
-    metrics: Option<&PoolMetricsSpec>,
-) {
-    let prometheus = metrics.and_then(|metrics| metrics.prometheus.as_ref());
-    let has_query = prometheus.is_some_and(|spec| !spec.utilization_query.is_empty());
-    if autoscaling.is_some_and(has_only_utilization) && !has_query {
-        let message = "is 0, but an empty pool reports no utilization, so only `navarch pool scale` \
-                       or `navarch pool report` can launch the first machine";
-        section.warning("min_nodes", message);
-    }
-}
-
-fn has_only_utilization(autoscaling: &Autoscaling) -> bool {
-    match &autoscaling.strategy {
-        Some(Strategy::Reactive(_)) => true,
-        Some(Strategy::Predictive(one)) => one.fallback.as_deref().is_none_or(has_only_utilization),
-        Some(Strategy::Composite(one)) => one.autoscalers.iter().all(has_only_utilization),
-        Some(Strategy::Demand(_) | Strategy::Queue(_) | Strategy::Scheduled(_)) | None => false,
-    }
 }
 
 fn read_labels(section: &Section<'_>, _: &str, stored: &mut Options) {

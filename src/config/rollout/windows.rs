@@ -1,14 +1,27 @@
 //! Weekly time windows, used by both scheduled autoscaling and maintenance windows.
 
-use jiff::{Timestamp, civil::Weekday, tz::TimeZone};
-use navarch_proto::fleet::MaintenanceWindow;
+use std::collections::BTreeSet;
+
+use jiff::{
+    SignedDuration, Timestamp,
+    civil::{DateTime, Weekday},
+    tz::TimeZone,
+};
+use navarch_proto::fleet::{MaintenanceWindow, Window};
 
 use crate::{
     key::{
         block::keys,
+        declaration::Key,
+        field::Field,
         types::{text, texts, whole},
     },
-    syntax::{document, nearest::nearest, problem::Report, section::Section},
+    syntax::{
+        document::{self, Value},
+        nearest::nearest,
+        problem::Report,
+        section::Section,
+    },
 };
 
 const DAYS: [&str; 7] =
@@ -25,7 +38,7 @@ const EXAMPLE: &str = "{days: [sat, sun], start: 2, end: 6, time_zone: Europe/Be
 keys! {
     /// A weekly period for rollouts.
     pub(crate) static MAINTENANCE_WINDOW: MaintenanceWindow = "maintenance-window"
-        .check(|window, _| check_hours(window))
+        .check(|window, _| check_ends(window, |key, last| Some(window.whole(key, 0..=last)? * 60)))
         .summary(|window, path, leaves| leaves.put(path, describe_window(window)))
     {
         /// The days on which it starts. Default: every day.
@@ -54,11 +67,12 @@ pub(crate) fn read_time_zone(section: &Section<'_>, key: &str) -> Option<String>
     Some(time_zone)
 }
 
-pub(crate) fn check_hours(window: &Section<'_>) {
-    let (start, end) = (window.whole("start", 0..=23), window.whole("end", 0..=24));
-    if let (Some(start), Some(end)) = (start, end)
+/// Refuses an empty window. `read` gets a key and its last hour, and returns the minutes since midnight.
+pub(crate) fn check_ends(window: &Section<'_>, read: impl Fn(&str, u32) -> Option<u32>) {
+    if let (Some(start), Some(end)) = (read("start", 23), read("end", 24))
         && start == end
     {
+        let start = format_time(start);
         let message = format!(
             "`start` and `end` are both {start}, so the window is empty; the whole day is 0 to 24"
         );
@@ -132,46 +146,129 @@ pub fn describe_window(window: &MaintenanceWindow) -> String {
     format!("{days} {start_hour} to {end_hour} h {zone}")
 }
 
-/// The day of the week and the hour in one time zone.
+/// The day of the week and the time of day in one time zone.
 #[derive(Clone, Copy, Debug)]
-pub struct LocalHour {
+pub struct LocalTime {
     day: Weekday,
-    hour: u32,
+    /// The minutes since midnight.
+    minute: u32,
 }
 
-impl LocalHour {
-    /// Returns every hour of a week.
-    pub(crate) fn week() -> impl Iterator<Item = Self> {
-        Weekday::Monday
-            .cycle_forward()
-            .take(7)
-            .flat_map(|day| (0..24).map(move |hour| Self { day, hour }))
+fn zone_named(name: &str) -> Option<TimeZone> {
+    if name.is_empty() { Some(TimeZone::UTC) } else { TimeZone::get(name).ok() }
+}
+
+impl LocalTime {
+    /// Cuts each day of a week at the given minutes. Returns the start of each part, and its length in minutes.
+    pub(crate) fn week(cuts: impl Iterator<Item = u32>) -> Vec<(Self, u32)> {
+        let cuts = Vec::from_iter(cuts.chain([0, 24 * 60]).collect::<BTreeSet<_>>());
+        let parts = |day| {
+            cuts.windows(2).map(move |pair| (Self { day, minute: pair[0] }, pair[1] - pair[0]))
+        };
+        Weekday::Monday.cycle_forward().take(7).flat_map(parts).collect()
     }
 
-    /// Returns the local hour at `unix_ms`, or `None` if the time zone is unknown. An empty name
+    fn of(time: DateTime) -> Option<Self> {
+        let minute = i32::from(time.hour()) * 60 + i32::from(time.minute());
+        Some(Self { day: time.date().weekday(), minute: minute.try_into().ok()? })
+    }
+
+    /// Returns the local time at `unix_ms`, or `None` if the time zone is unknown. An empty name
     /// means UTC.
     pub fn at(unix_ms: u64, time_zone: &str) -> Option<Self> {
-        let zone = match time_zone {
-            "" => TimeZone::UTC,
-            name => TimeZone::get(name).ok()?,
-        };
-        let time = zone.to_datetime(Timestamp::from_millisecond(unix_ms.try_into().ok()?).ok()?);
-        Some(Self { day: time.date().weekday(), hour: time.hour().try_into().ok()? })
+        let time = Timestamp::from_millisecond(unix_ms.try_into().ok()?).ok()?;
+        Self::of(zone_named(time_zone)?.to_datetime(time))
     }
 
-    /// Returns whether the hour is in a weekly period. A period whose end is not after its start
-    /// spans midnight. `days` lists the days on which it starts, and an empty list means every day.
-    pub fn is_within(self, days: &[String], start: u32, end: u32) -> bool {
+    /// If the clocks have been put forward in the hour before `unix_ms`, returns the time that they have
+    /// skipped, and the time an hour before that.
+    pub fn skipped_at(unix_ms: u64, time_zone: &str) -> Option<[Self; 2]> {
+        let (zone, now) =
+            (zone_named(time_zone)?, Timestamp::from_millisecond(unix_ms.try_into().ok()?).ok()?);
+        let earlier = now.checked_sub(SignedDuration::from_hours(1)).ok()?;
+        let old = Some(zone.to_offset(earlier)).filter(|old| *old < zone.to_offset(now))?;
+        Some([Self::of(old.to_datetime(now))?, Self::of(old.to_datetime(earlier))?])
+    }
+
+    /// Returns whether the time is in a weekly period, whose ends are in minutes since midnight. A period
+    /// whose end is not after its start spans midnight. `days` lists the days on which it starts, and an
+    /// empty list means every day.
+    fn is_within(self, days: &[String], start: u32, end: u32) -> bool {
         let starts_on = |day: Weekday| {
             let name = DAYS[usize::from(day.to_monday_zero_offset().unsigned_abs())];
             days.is_empty() || days.iter().any(|one| one == name)
         };
         if start < end {
-            return starts_on(self.day) && (start..end).contains(&self.hour);
+            return starts_on(self.day) && (start..end).contains(&self.minute);
         }
-        (self.hour >= start && starts_on(self.day))
-            || (self.hour < end && starts_on(self.day.previous()))
+        (self.minute >= start && starts_on(self.day))
+            || (self.minute < end && starts_on(self.day.previous()))
     }
+
+    /// Returns whether the time is in a maintenance window.
+    pub fn is_in_maintenance(self, window: &MaintenanceWindow) -> bool {
+        self.is_within(&window.days, minutes(window.start_hour, 0), minutes(window.end_hour, 0))
+    }
+
+    /// Returns whether the time is in a window of a schedule.
+    pub fn is_in_schedule(self, window: &Window) -> bool {
+        let [start, end] = ends_of(window);
+        self.is_within(&window.days, start, end)
+    }
+}
+
+fn minutes(hour: u32, minute: u32) -> u32 {
+    hour.saturating_mul(60).saturating_add(minute)
+}
+
+/// Returns the start and the end of a schedule's window, in minutes since midnight.
+pub(crate) fn ends_of(window: &Window) -> [u32; 2] {
+    [minutes(window.start_hour, window.start_minute), minutes(window.end_hour, window.end_minute)]
+}
+
+/// Reads an hour up to `last_hour`, or a time such as `06:30`. Returns the minutes since midnight.
+pub(crate) fn read_time(window: &Section<'_>, key: &str, last_hour: u32) -> Option<u32> {
+    let parts = match &window.entry(key)?.node.value {
+        Value::Scalar { text, .. } => text.split_once(':'),
+        _ => None,
+    };
+    let Some((hour, minute)) = parts else { return Some(window.whole(key, 0..=last_hour)? * 60) };
+    let numbers = hour.parse::<u32>().ok().zip(minute.parse::<u32>().ok());
+    let time =
+        numbers.filter(|(hour, number)| minute.len() == 2 && *number < 60 && *hour <= last_hour);
+    let time = time.map(|(hour, minute)| minutes(hour, minute)).filter(|time| *time <= 24 * 60);
+    if time.is_none() {
+        let last = if last_hour < 24 { "23:59" } else { "24:00" };
+        window.problem(
+            key,
+            format!("`{hour}:{minute}` is not a time of day; write one from `00:00` to `{last}`"),
+        );
+    }
+    time
+}
+
+/// Formats minutes since midnight like `6` or `06:30`.
+fn format_time(minutes: u32) -> String {
+    match (minutes / 60, minutes % 60) {
+        (hour, 0) => hour.to_string(),
+        (hour, minute) => format!("{hour:02}:{minute:02}"),
+    }
+}
+
+/// A required time of day, in minutes since midnight.
+pub(crate) fn time_of_day(last_hour: u32, example: &'static str) -> Key<u32> {
+    let read = move |window: &Section<'_>, key: &str| read_time(window, key, last_hour);
+    Field::new("integer or text", read, |time| format_time(*time))
+        .required(example)
+        .keeps_zero()
+        .summarized()
+        .key()
+}
+
+/// Describes the times of a schedule's window, such as `9 to 18 h` or `06:30 to 18 h`.
+pub fn describe_times(window: &Window) -> String {
+    let [start, end] = ends_of(window).map(format_time);
+    format!("{start} to {end} h")
 }
 
 #[cfg(test)]

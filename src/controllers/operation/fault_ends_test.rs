@@ -100,6 +100,27 @@ async fn faulty_gpu_is_recognized_before_its_old_machine_has_returned() {
     assert_eq!(owned.faults("e2"), ["quarantined-gpu"]);
 }
 
+#[rstest::rstest]
+#[tokio::test(flavor = "current_thread")]
+async fn faulty_gpu_in_a_new_machine_is_recognized_once_its_old_one_is_without_it(
+    #[values("exchanged", "lost", "forgotten")] how: &str,
+) {
+    let mut owned = Owned::cordoning().await;
+    owned.boot_with("e1", SAME).await;
+    owned.fail("e1", "replace").await;
+    owned.run(10).await;
+    owned.boot_with("fresh", ["e1-gpu0", "other"]).await;
+    assert_eq!(owned.faults("fresh"), [""; 0], "two running agents list the GPU");
+    match how {
+        "exchanged" => owned.boot_with("e1", ["new", "e1-gpu1"]).await,
+        "lost" => owned.fleet.lose("e1").await,
+        _ => {
+            _ = owned.fleet.world.accept(Kind::ForgetNode(ForgetNode { node_id: "e1".to_owned() }))
+        }
+    }
+    assert_eq!(owned.faults("fresh"), ["quarantined-gpu"]);
+}
+
 #[tokio::test(flavor = "current_thread")]
 async fn boot_is_no_passing_reading_of_a_counter() {
     for (rule, stays) in [("memory-uncorrectable", true), ("port-down", false)] {

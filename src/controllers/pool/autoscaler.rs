@@ -7,14 +7,16 @@ use navarch_fleet::{
     EventKind, FleetState, InstanceState, LogTime, Node, NodeNumber, Now, Pool, Step,
     limits::MAX_REASON_BYTES, needs_demand,
 };
-use navarch_proto::fleet::{DecisionInputs, Demand, PoolSpec, SetPoolTarget, proposal::Kind};
+use navarch_proto::fleet::{
+    DecisionInputs, Demand, PoolSpec, SetPoolTarget, TargetFloor, proposal::Kind,
+};
 use navarch_scaling::{
     Autoscalers, Cause, Ceilings, Decision, Limits, PoolView, ScalingHolds, ServingHistory,
     decide_safely,
     metrics_source::{
         AutoscalerPass, Measurement, MetricsQuery, ResolvedMetrics, Sources, in_service,
     },
-    to_inputs, with_demand,
+    to_inputs, with_demand, with_floor,
 };
 use navarch_store::liveness::Liveness;
 use navarch_store::{
@@ -23,6 +25,7 @@ use navarch_store::{
 };
 use navarch_util::truncate;
 
+use super::floors::Subject;
 use crate::{
     instance::launch::provisioning_delay::provisioning_delay_ms,
     scheduler::schedulers::{SchedulerAnswer, Schedulers},
@@ -106,12 +109,13 @@ fn plan(
         let Measurement { metrics, ceiling, at_ms } =
             gathered.get(name).cloned().unwrap_or_default();
         let unavailable = unavailable.get(name).copied().unwrap_or_default();
-        let demand = match schedulers.of(fleet, &pool.name, now_ms) {
+        let scheduler = schedulers.of(fleet, &pool.name, now_ms);
+        let demand = match &scheduler {
             _ if !spec.autoscaling.as_ref().is_some_and(needs_demand) => None,
             // Skip the pool until the first scheduler poll finishes, which takes only seconds.
             SchedulerAnswer::NotYet => return None,
             SchedulerAnswer::NoScheduler => Some(Demand::default()),
-            SchedulerAnswer::Silent(why) => Some(Demand { nodes: None, figures: why }),
+            SchedulerAnswer::Silent(why) => Some(Demand { nodes: None, figures: why.clone() }),
             SchedulerAnswer::Fresh(view) => {
                 // A pool that was created after the scheduler's last poll is skipped until the next
                 // poll.
@@ -131,25 +135,94 @@ fn plan(
         // Schedules follow the calendar, so all times that a strategy sees are converted to it.
         view.now_ms = now.calendar.as_ms();
         view.history.iter_mut().for_each(|sample| sample.at_ms = now.on_calendar(sample.at_ms));
-        let until_ms = |time: Option<LogTime>| now.on_calendar(time.map_or(0, LogTime::as_ms));
-        if autoscalers.needs(spec).history {
+        if !autoscalers.has_only_limits(spec) {
             view.provisioning_delay_ms = provisioning_delay_ms(fleet, name);
         }
-        let gates = ScalingHolds {
-            scale_up_after_ms: until_ms(pool.cooldown.up),
-            scale_down_after_ms: until_ms(pool.cooldown.down),
-            hold_until_ms: until_ms(pool.hold_until),
-        };
-        let decision =
-            decide_safely(&mut view, ceilings, |view| autoscalers.plan(spec, view, gates));
+        let pass = PoolPass { fleet, spec, pool, autoscalers, scheduler: &scheduler, now };
+        let (decision, inputs) = pass.decide(&mut view, ceilings)?;
         // The target is not raised for unhealthy nodes while a breaker is open, because they may
         // have recovered by the time it closes.
         let stopped = fleet.pool_stopped_by(name, now.fleet).is_some();
         let waits = fleet.is_paused(name) || (decision.cause == Cause::Repair && stopped);
-        let inputs = DecisionInputs { demand, ..to_inputs(&view, gates) };
+        let inputs = DecisionInputs { demand, ..inputs };
         proposal(pool, view.limits, decision, inputs).filter(|_| !waits).map(Kind::SetPoolTarget)
     };
     pools(fleet).filter_map(decide).collect()
+}
+
+/// One run of the autoscaler for one pool.
+#[derive(Clone, Copy)]
+struct PoolPass<'a> {
+    fleet: &'a FleetState,
+    spec: &'a PoolSpec,
+    pool: &'a Pool,
+    autoscalers: &'a Autoscalers,
+    scheduler: &'a SchedulerAnswer,
+    now: Now,
+}
+
+impl PoolPass<'_> {
+    /// Returns the strategy's decision after the holds and the floor, with its inputs. A pool does not
+    /// shrink while its Pods are unknown.
+    fn decide(self, view: &mut PoolView, ceilings: Ceilings) -> Option<(Decision, DecisionInputs)> {
+        let Self { fleet, spec, pool, autoscalers, now, .. } = self;
+        let until_ms = |time: Option<LogTime>| now.on_calendar(time.map_or(0, LogTime::as_ms));
+        let mut holds = ScalingHolds {
+            scale_up_after_ms: until_ms(pool.cooldown.up),
+            scale_down_after_ms: until_ms(pool.cooldown.down),
+            hold_until_ms: until_ms(pool.hold_until),
+        };
+        let free = ScalingHolds { scale_down_after_ms: 0, ..holds };
+        let mut decision = decide_safely(view, ceilings, |view| autoscalers.plan(spec, view, free));
+        let is_fall = decision.cause == Cause::Demand && decision.target < view.target;
+        if is_fall && self.has_unknown_pods() {
+            return None;
+        }
+        let floor = self.floor(&Subject { fleet, spec, pool, view, wanted: &decision });
+        if let Some(floor) = floor.as_ref().filter(|floor| floor.low_since_ms > 0) {
+            let delay_ms = spec.scale_down_cooldown_ms.unwrap_or(spec.cooldown_ms);
+            let due_ms = now.on_calendar(floor.low_since_ms.saturating_add(delay_ms));
+            holds.scale_down_after_ms = holds.scale_down_after_ms.max(due_ms);
+        }
+        if is_fall {
+            decision = autoscalers.plan(spec, view, holds);
+        }
+        Some((
+            with_floor(decision, view, floor.as_ref()),
+            DecisionInputs { floor, ..to_inputs(view, holds) },
+        ))
+    }
+
+    fn has_unknown_pods(self) -> bool {
+        matches!(self.scheduler, SchedulerAnswer::NotYet | SchedulerAnswer::Silent(_))
+            && self
+                .fleet
+                .notifier_of(Some(&self.pool.name))
+                .is_some_and(|one| one.kubernetes.is_some())
+    }
+
+    fn floor(self, subject: &Subject<'_>) -> Option<TargetFloor> {
+        let Self { fleet, spec, autoscalers, .. } = self;
+        if !fleet.records_machines()
+            || autoscalers.has_only_limits(spec)
+            || self.pool.hold_until > Some(self.now.fleet)
+        {
+            return None;
+        }
+        let least = match self.scheduler {
+            SchedulerAnswer::Fresh(scheduler) => subject.for_pods(scheduler),
+            _ => None,
+        };
+        let is_built_in = autoscalers.custom_name(&spec.name).is_none();
+        let least = least.or_else(|| subject.first_machine().filter(|_| is_built_in));
+        // The end of a schedule's window is no fall in demand.
+        let follows_load = !autoscalers.needs(spec).is_none()
+            || spec.autoscaling.as_ref().is_some_and(needs_demand);
+        subject
+            .since_fall(least.as_ref(), self.now.fleet.as_ms())
+            .filter(|_| follows_load)
+            .or(least)
+    }
 }
 
 /// Starts the history of a pool's machines on a new leader.
@@ -282,6 +355,15 @@ fn known_metrics(inputs: &DecisionInputs) -> [bool; 3] {
     [inputs.utilization.is_some(), inputs.queue_depth.is_some(), demand.is_some()]
 }
 
+/// Returns since when a pool has been waiting to shrink, and to what size.
+fn fall(inputs: &DecisionInputs) -> Option<(u64, u32)> {
+    inputs
+        .floor
+        .as_ref()
+        .filter(|floor| floor.low_since_ms > 0)
+        .map(|floor| (floor.low_since_ms, floor.nodes))
+}
+
 /// Returns a proposal if the decision changes the target, its cause or the metrics that are missing,
 /// or gives a new reason for missing data. Repeated decisions are not logged. The target is clamped
 /// because a schedule window may exceed the pool's limits.
@@ -307,6 +389,7 @@ fn proposal(
     let before = pool.decision.as_ref().and_then(|last| last.inputs.as_ref());
     let is_new = cause != last
         || before.is_some_and(|before| known_metrics(before) != known_metrics(&inputs))
+        || (before.is_some_and(|before| fall(before) != fall(&inputs)) && *pool.reason != *reason)
         || (decision.cause == Cause::NoData && *pool.reason != *reason);
     (target != pool.target || is_new).then(|| SetPoolTarget {
         pool: pool.name.as_str().to_owned(),

@@ -3,8 +3,8 @@ use navarch_fleet::ENVELOPE_FORMAT;
 use navarch_proto::{
     api::HealthStatus,
     fleet::{
-        Autoscaling, DeclareLost, Envelope, Proposal, Reactive, RecordTermination, ScalePool,
-        Scheduled, TerminateInstance, Window, autoscaling::Strategy,
+        Autoscaling, DeclareLost, Envelope, Proposal, Reactive, RecordPoolMetrics,
+        RecordTermination, ScalePool, Scheduled, TerminateInstance, Window, autoscaling::Strategy,
     },
 };
 use prost::Message as _;
@@ -22,6 +22,11 @@ fn reactive(scale_up_at: f64, scale_down_at: f64) -> Option<Autoscaling> {
 
 fn scaled(min: u32, max: u32) -> PoolSpec {
     PoolSpec { autoscaling: reactive(80.0, 20.0), ..pool("a", min, max) }
+}
+
+/// Returns a pool that shrinks as soon as its load falls.
+fn impatient() -> PoolSpec {
+    PoolSpec { scale_down_cooldown_ms: Some(0), ..scaled(1, 6) }
 }
 
 fn scale(world: &TestFleet, target: u32, hold_until_ms: u64) {
@@ -189,6 +194,41 @@ async fn autoscaler_does_not_compensate_for_a_node_that_a_spare_is_about_to_cove
     }
 }
 
+#[tokio::test(flavor = "current_thread")]
+async fn pool_shrinks_only_to_its_highest_need_since_the_demand_fell() {
+    let strategy = Some(Strategy::Queue(navarch_proto::fleet::Queue { jobs_per_node: 1 }));
+    let world = running(
+        PoolSpec { autoscaling: Some(Autoscaling { strategy }), ..pool("a", 0, 9) },
+        8,
+        50.0,
+    );
+    // Each pass has a new controller, as after a change of the leader.
+    let depths = [2, 2, 2, 2, 8, 1, 5, 1, 1, 1, 1, 1, 1, 1, 1, 1, 1];
+    let mut targets = Vec::new();
+    for depth in depths {
+        let (pool, queue_depth) = ("a".to_owned(), Some(depth));
+        let metrics = RecordPoolMetrics {
+            pool,
+            queue_depth,
+            ttl_ms: 120_000,
+            ..RecordPoolMetrics::default()
+        };
+        world.accept(Kind::RecordPoolMetrics(metrics));
+        pass(&world);
+        targets.push(world.fleet().pool("a").unwrap().target);
+        world.advance(60).await;
+    }
+    assert_eq!(targets, [8, 8, 8, 8, 8, 8, 8, 8, 8, 8, 5, 5, 5, 5, 5, 5, 1]);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn empty_pool_that_follows_its_utilization_gets_one_machine_unless_it_is_held() {
+    let world = TestFleet::new(vec![scaled(0, 4)]);
+    assert_eq!(planned(&world), ["target a 1"]);
+    scale(&world, 0, world.now_ms() + 60_000);
+    assert_eq!(planned(&world), [""; 0]);
+}
+
 fn pass(world: &TestFleet) -> u32 {
     world.reconcile(&mut autoscaler(world)).steps
 }
@@ -216,7 +256,7 @@ async fn pool_target_size_changes_only_when_utilization_is_outside_the_threshold
     for (utilization, expected) in
         [(90.0, vec!["target a 4"]), (80.0, vec![]), (20.0, vec![]), (10.0, vec!["target a 2"])]
     {
-        let world = running(scaled(1, 6), 3, utilization);
+        let world = running(impatient(), 3, utilization);
         assert_eq!(planned(&world), expected, "{utilization} %");
     }
 }
@@ -262,6 +302,8 @@ async fn scale_up_and_scale_down_have_separate_cooldowns() {
     assert_eq!(planned(&world), ["target a 5"], "scale-up has no cooldown");
     pass(&world);
     world.running("i5", "a");
+    heartbeat(&world, 5, 10.0);
+    pass(&world);
     world.new_session();
     world.advance(899).await;
     heartbeat(&world, 5, 10.0);
@@ -295,7 +337,7 @@ async fn scaling_cooldown_and_operator_suspension_of_autoscaling_survive_leader_
 
 #[tokio::test(flavor = "current_thread")]
 async fn autoscaler_keeps_target_size_when_utilization_data_is_missing() {
-    let world = running(scaled(1, 6), 3, 10.0);
+    let world = running(impatient(), 3, 10.0);
     world.advance(15).await;
     assert_eq!(planned(&world), ["target a 2"], "utilization is fresh until a heartbeat is late");
     world.advance(1).await;
@@ -384,7 +426,8 @@ async fn autoscaler_compensates_for_failed_nodes_only_without_auto_replace() {
 
 #[tokio::test(flavor = "current_thread")]
 async fn scheduled_target_size_is_clamped_to_pool_limits() {
-    let window = Window { start_hour: 0, end_hour: 24, min_nodes: 9, max_nodes: 9, days: vec![] };
+    let window =
+        Window { start_hour: 0, end_hour: 24, min_nodes: 9, max_nodes: 9, ..Window::default() };
     let scheduled = Scheduled { schedule: vec![window], ..Scheduled::default() };
     let autoscaling =
         Some(Autoscaling { strategy: Some(Strategy::Scheduled(Box::new(scheduled))) });
@@ -399,8 +442,13 @@ async fn schedule_follows_the_calendar_while_the_fleets_time_is_ahead_and_a_hold
 {
     const HOUR_MS: u64 = 3_600_000;
     let hour = u32::try_from(TestFleet::new(Vec::new()).now_ms() / HOUR_MS % 24).unwrap();
-    let window =
-        Window { start_hour: hour, end_hour: hour + 1, min_nodes: 5, max_nodes: 5, days: vec![] };
+    let window = Window {
+        start_hour: hour,
+        end_hour: hour + 1,
+        min_nodes: 5,
+        max_nodes: 5,
+        ..Window::default()
+    };
     let scheduled = Scheduled { schedule: vec![window], ..Scheduled::default() };
     let autoscaling =
         Some(Autoscaling { strategy: Some(Strategy::Scheduled(Box::new(scheduled))) });

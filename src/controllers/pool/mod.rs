@@ -3,6 +3,7 @@
 //! | module | contents |
 //! |---|---|
 //! | `autoscaler` | the controller that sets each pool's target from its strategy and limits |
+//! | `floors` | the size that a pool needs, whatever its strategy says |
 //! | `missing_metrics` | the problem of a pool whose strategy gets no metrics |
 //! | `unused_reservations` | the problem of a pool that pays on demand beside a reservation with room |
 //! | `launch_groups` | the controller that moves or releases the machines of an incomplete multi-node job |
@@ -12,6 +13,7 @@
 //! | `retirement` | the controller that deletes removed pools and providers once they are empty |
 
 pub(crate) mod autoscaler;
+mod floors;
 pub(crate) mod launch_groups;
 pub(crate) mod missing_metrics;
 pub(crate) mod removals;

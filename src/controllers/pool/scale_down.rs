@@ -1,7 +1,9 @@
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use navarch_fleet::{EventKind, FleetState, Instance, LogTime, Pool, SchedulingState};
+use navarch_fleet::{
+    EventKind, FleetState, Instance, LogTime, Pool, SchedulingState, shell_command,
+};
 use navarch_proto::fleet::{HoldScaleDown, proposal::Kind};
 use navarch_scaling::ScaleDownPlan;
 use navarch_store::{
@@ -15,6 +17,7 @@ use crate::{
     reasons::truncate_reason,
     scheduler::{
         occupation::Occupation,
+        room::{Vacancies, shrinks_by_itself},
         schedulers::{SchedulerAnswer, Schedulers},
         view::SchedulerView,
     },
@@ -85,10 +88,15 @@ impl ScaleDown {
         if plan.awaited.is_some() {
             return choice;
         }
+        let name = pool.name.as_str();
+        let needs_room = plan.count > 0 && shrinks_by_itself(fleet, name);
+        let vacancies =
+            view.filter(|_| needs_room).map_or_default(|view| view.vacancies(fleet, name));
         for &one in &plan.candidates {
             // Removing a pool also removes the nodes that the scheduler protects from scale-down.
-            let protector = view.filter(|_| !fleet.is_retiring(pool.name.as_str()));
-            match protector.and_then(|view| view.scale_down_protection(fleet, one)) {
+            let protector = view.filter(|_| !fleet.is_retiring(name));
+            let protection = protector.and_then(|view| view.scale_down_protection(fleet, one));
+            match protection.or_else(|| why_crowded(fleet, &vacancies, one)) {
                 Some(why) => drop(choice.kept.insert(one.id.as_str(), why)),
                 None => candidates.push(one),
             }
@@ -101,28 +109,18 @@ impl ScaleDown {
             |one: &&'a Instance| (one.id.as_str(), "the machine's GPUs are in use".to_owned());
         choice.kept.extend(plan.serving.iter().map(in_use));
         let is_held = |one: &Instance| self.is_held(fleet, one, now_ms);
-        let occupation = |one: &Instance| {
-            let by_scheduler = view.map_or(Occupation::Idle, |view| view.occupation(fleet, one));
-            // A machine that an operator drained or cordoned before `pool scale` keeps its place in the dry run.
-            let node = fleet.node_of_instance(one.id.as_str());
-            let by_scheduler = match node.filter(|_| by_scheduler == Occupation::CordonedByOthers) {
-                Some(node) if matches!(node.scheduling_state, SchedulingState::Draining(_)) => {
-                    Occupation::NotReady
-                }
-                Some(node) if node.operator_hold().is_some() => Occupation::Idle,
-                _ => by_scheduler,
-            };
-            match plan.has_active_processes(one) {
-                Some(true) => by_scheduler.max(Occupation::Busy),
-                Some(false) => by_scheduler.max(Occupation::Serving),
-                None => by_scheduler,
-            }
-        };
         // Machines that the cloud is taking are sorted first, and then idle ones. If an idle machine's
         // drain is being delayed after a refusal, the pool waits instead of draining a busy machine.
         candidates.sort_by_cached_key(|one| {
-            let occupation = occupation(one);
-            (plan.precedence(one, occupation >= Occupation::Busy), occupation, is_held(one))
+            let (occupation, node) =
+                (occupation(fleet, view, &plan, one), fleet.node_of_instance(one.id.as_str()));
+            let has_to_wait = node.is_none_or(|node| !vacancies.movable.contains(node.id.as_str()));
+            (
+                plan.precedence(one, occupation >= Occupation::Busy),
+                occupation,
+                has_to_wait,
+                is_held(one),
+            )
         });
         for one in candidates.split_off(plan.count.min(candidates.len())) {
             choice.kept.insert(one.id.as_str(), "the scale-down chose another machine".to_owned());
@@ -151,6 +149,39 @@ impl ScaleDown {
             SchedulingState::Draining(_) | SchedulingState::Terminated => false,
         })
     }
+}
+
+fn occupation(
+    fleet: &FleetState,
+    view: Option<&SchedulerView>,
+    plan: &ScaleDownPlan<'_>,
+    one: &Instance,
+) -> Occupation {
+    let by_scheduler = view.map_or(Occupation::Idle, |view| view.occupation(fleet, one));
+    // A machine that an operator drained or cordoned before `pool scale` keeps its place in the dry run.
+    let node = fleet.node_of_instance(one.id.as_str());
+    let by_scheduler = match node.filter(|_| by_scheduler == Occupation::CordonedByOthers) {
+        Some(node) if matches!(node.scheduling_state, SchedulingState::Draining(_)) => {
+            Occupation::NotReady
+        }
+        Some(node) if node.operator_hold().is_some() => Occupation::Idle,
+        _ => by_scheduler,
+    };
+    match plan.has_active_processes(one) {
+        Some(true) => by_scheduler.max(Occupation::Busy),
+        Some(false) => by_scheduler.max(Occupation::Serving),
+        None => by_scheduler,
+    }
+}
+
+/// Names the Pod for which a machine has to stay, and the way forward.
+fn why_crowded(fleet: &FleetState, vacancies: &Vacancies<'_>, one: &Instance) -> Option<String> {
+    let node = fleet.node_of_instance(one.id.as_str())?;
+    let (pod, id) = (vacancies.crowded.get(node.id.as_str())?, &node.id);
+    let terminate = shell_command("instance terminate", one.id.as_str());
+    Some(format!(
+        "{pod} has no room but on node {id}; lower the number of replicas, or run `{terminate}`"
+    ))
 }
 
 /// Returns the proposal that records why the pool cannot scale down. An empty reason clears it.

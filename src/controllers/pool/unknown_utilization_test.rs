@@ -22,7 +22,11 @@ const UNKNOWN: f64 = f64::NAN;
 fn fleet(utilizations: &[f64]) -> TestFleet {
     let strategy = Some(Strategy::Reactive(Reactive { scale_up_at: 80.0, scale_down_at: 20.0 }));
     let autoscaling = Some(Autoscaling { strategy });
-    let world = TestFleet::new(vec![PoolSpec { autoscaling, ..pool("a", 1, 9) }]);
+    let world = TestFleet::new(vec![PoolSpec {
+        autoscaling,
+        scale_down_cooldown_ms: Some(0),
+        ..pool("a", 1, 9)
+    }]);
     let target = u32::try_from(utilizations.len()).unwrap();
     world.accept(Kind::ScalePool(ScalePool { pool: "a".to_owned(), target, ..Default::default() }));
     for (number, utilization) in utilizations.iter().enumerate() {

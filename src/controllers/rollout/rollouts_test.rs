@@ -44,7 +44,9 @@ impl Fixture {
     pub(crate) async fn start(&mut self, request: StartRolloutRequest) -> Result<(), String> {
         let now = LogTime::from_ms(self.world.now_ms());
         let prepared =
-            navarch_rollout::prepare(&self.world.fleet(), &request, now.into(), &|_| None);
+            navarch_rollout::prepare(&self.world.fleet(), &request, now.into(), &|_| None, &|_| {
+                None
+            });
         self.world.accept(Kind::StartRollout(prepared.map_err(|one| one.to_string())?.proposal));
         self.run(1).await;
         Ok(())
@@ -387,8 +389,13 @@ async fn rollout_request_that_cannot_be_carried_out_is_rejected_with_an_explanat
 async fn rollout_plan_puts_idle_nodes_first_and_estimates_the_cost_of_downtime() {
     let fleet = Fixture::for_rollouts(|_| {}).await.world.fleet();
     let is_busy = |node: &navarch_fleet::Node| Some(node.id.as_str() < "m-i4");
-    let prepared =
-        navarch_rollout::prepare(&fleet, &request("reboot", 2), fleet.log_time().into(), &is_busy);
+    let prepared = navarch_rollout::prepare(
+        &fleet,
+        &request("reboot", 2),
+        fleet.log_time().into(),
+        &is_busy,
+        &|_| None,
+    );
     let plan = prepared.unwrap().plan;
     let order: Vec<_> = plan.nodes.iter().map(|node| &node.node_id[3..]).collect();
     assert_eq!(order, ["4", "5", "1", "2", "3"]);

@@ -2,11 +2,13 @@
 
 use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
 
-use navarch_fleet::{EventKind, FleetState, scales_by_demand};
+use navarch_fleet::{Cause, EventKind, FleetState, scales_by_demand};
 use navarch_proto::fleet::{
     DemandBackoffs, JobBackoff, LearnedShapes, NotifierSpec, PoolDemand, PoolSpec,
     RecordPoolDemand, proposal::Kind,
 };
+use navarch_rollout::is_window_open;
+use navarch_scaling::{Limits, PoolView};
 use navarch_scheduler::{Demand, IdleCheck, PoolWork, Scheduler, demands};
 use navarch_util::counted;
 
@@ -148,7 +150,7 @@ impl PoolMemories {
                 node_labels: pool.workload.iter().flat_map(|one| one.node_labels.clone()).collect(),
                 shapes: self.shapes[&pool.name].by_location.values().collect(),
                 gpus_per_node: gpus_per_node(fleet, pool, current),
-                max_nodes: pool.max_nodes,
+                max_nodes: present_maximum(pool, view),
                 is_stalled: is_stalled(fleet, pool) || view.doubt(Some(&pool.name)).is_some(),
                 gang_limit: fleet.pool(&pool.name).and_then(|pool| pool.gang_limit()),
                 ..PoolWork::default()
@@ -169,10 +171,14 @@ impl PoolMemories {
                 let least_nodes = waiting.least_nodes.filter(|_| is_sized).unwrap_or(0);
                 waste::begin_round(&mut attempts.backoffs, least_nodes, view.at_ms);
             }
-            let demand = match view.doubt(Some(name)) {
+            let is_settled = waiting.jobs == 0 && waiting.unknown_fit == 0;
+            let mut demand = match view.doubt(Some(name)) {
                 Some(summary) => PoolDemand { summary, ..PoolDemand::default() },
                 None => describe(view, &works[at], waiting, &usages[at], !current[at].is_empty()),
             };
+            if is_settled {
+                consolidate(fleet, pools[at], view, &mut demand);
+            }
             all.insert(name.clone(), demand);
         }
         all
@@ -215,6 +221,46 @@ impl PoolMemories {
         };
         pools(fleet, spec).into_iter().filter_map(record).collect()
     }
+}
+
+/// Returns the pool's `max_nodes`, or that of its schedule's window.
+fn present_maximum(pool: &PoolSpec, view: &SchedulerView) -> u32 {
+    let limits = Limits { min: pool.min_nodes, max: pool.max_nodes };
+    let empty = PoolView { limits, now_ms: view.calendar.as_ms(), ..PoolView::default() };
+    let limits =
+        pool.autoscaling.as_ref().map_or(limits, |one| navarch_scaling::decide(one, &empty).limits);
+    limits.max.min(pool.max_nodes)
+}
+
+/// Lowers a pool's demand by one machine whose replicas fit on the others, or says how many there are.
+fn consolidate(fleet: &FleetState, pool: &PoolSpec, view: &SchedulerView, demand: &mut PoolDemand) {
+    let (Some(nodes), movable) = (&mut demand.nodes, view.vacancies(fleet, &pool.name).movable)
+    else {
+        return;
+    };
+    if movable.is_empty() {
+        return;
+    }
+    let mut removed = fleet
+        .operations()
+        .filter(|(node, one)| {
+            one.cause == Cause::ScaleDown
+                && node.pool.as_ref().is_some_and(|name| name.as_str() == pool.name)
+        })
+        .peekable();
+    let (is_due, how) = match removed.peek() {
+        _ if !pool.consolidates => (false, "`consolidate: true` would release"),
+        Some(_) => {
+            (removed.any(|(node, _)| movable.contains(node.id.as_str())), "consolidation releases")
+        }
+        None if is_window_open(&pool.maintenance_windows, view.calendar) => {
+            (true, "consolidation releases")
+        }
+        None => (false, "in the next maintenance window, consolidation releases"),
+    };
+    *nodes = nodes.saturating_sub(is_due.into());
+    let machines = counted(movable.len(), "machine");
+    demand.summary += &format!("; {how} {machines}, whose replicas fit on the others");
 }
 
 fn describe(

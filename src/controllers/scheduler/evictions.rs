@@ -10,6 +10,7 @@ use navarch_scheduler::{Ending, SchedulerNode, Spared, Work};
 
 use super::{
     job_gpus::{JobGpus, failed_at_ms},
+    room::needs_room,
     view::SchedulerView,
 };
 
@@ -167,6 +168,7 @@ impl Planner<'_> {
         }
         orders.spared = match &orders.overdue {
             Some(permission) => self.spared_at_deadline(subject, permission),
+            None if needs_room(self.fleet, node) => self.spared_for_room(subject),
             None => self.spared_before_deadline(subject),
         };
         let replicas = self.view.replicas.get(node.id.as_str());
@@ -201,6 +203,20 @@ impl Planner<'_> {
         let open =
             subject.seen.work.iter().filter(|job| job.takes_jobs && !permission.is_interruption());
         spared.jobs.extend(open.map(|job| job.id.clone()));
+        spared
+    }
+
+    /// Spares the working replicas that have no room. The largest go first, because the scheduler could
+    /// give their room to smaller ones.
+    fn spared_for_room(&self, subject: Subject<'_>) -> Spared {
+        let Subject { node, seen, gpus } = subject;
+        let mut spared = self.outside(subject, &self.fleet.drain_scope(node));
+        let stays = |job: &&Work| {
+            job.needs_place()
+                && !gpus.is_stopped(job)
+                && (!job.fits_elsewhere || job.gpus < self.view.largest_leaving)
+        };
+        spared.jobs.extend(seen.work.iter().filter(stays).map(|job| job.id.clone()));
         spared
     }
 

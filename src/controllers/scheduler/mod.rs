@@ -19,6 +19,7 @@
 //! | `own_replicas` | keeps drains from stopping Navarch's own group |
 //! | `dead_machines` | releases the jobs of a machine that is off or gone |
 //! | `evictions` | which jobs are signaled or evicted, and when |
+//! | `room` | which replicas have room elsewhere, and which machines could be emptied |
 //! | `job_notices` | records what happens to jobs, and notifies their owners |
 //! | `scheduler_nodes` | the controller that polls each scheduler |
 //! | `pass` | one poll: syncs cordons and drains |
@@ -73,6 +74,7 @@ pub(crate) mod problems;
 mod readiness;
 pub(crate) mod removals;
 mod restarts;
+pub(crate) mod room;
 pub(crate) mod scheduler_nodes;
 pub(crate) mod schedulers;
 pub(crate) mod silences;
@@ -102,6 +104,8 @@ mod own_replicas_test;
 mod readiness_test;
 #[cfg(test)]
 mod restarts_test;
+#[cfg(test)]
+mod room_test;
 #[cfg(test)]
 mod scheduling_test;
 #[cfg(test)]

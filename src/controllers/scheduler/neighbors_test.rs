@@ -100,6 +100,19 @@ async fn unknown_taint_of_a_few_nodes_takes_them_out_of_service_and_starts_no_re
 }
 
 #[tokio::test(flavor = "current_thread")]
+async fn unknown_taint_does_not_delay_the_end_of_a_repair() {
+    let mut cluster = Cluster::running(Vec::new()).await;
+    cluster.scheduler.change("n1", |node| node.untolerated_taints = vec!["team".to_owned()]);
+    cluster.calls_within(120, "").await;
+    cluster.fleet.event(NODE, xid(79, "reboot", "")).await;
+    cluster.calls_within(30, "").await;
+    cluster.fleet.answer(NODE, "reboot", "").await;
+    cluster.fleet.report(NODE, vec![]).await;
+    cluster.calls_within(60, "").await;
+    assert_eq!(cluster.fleet.operation(NODE), None);
+}
+
+#[tokio::test(flavor = "current_thread")]
 async fn faulty_node_is_cordoned_although_no_work_can_be_read() {
     let mut cluster = Cluster::running(Vec::new()).await;
     cluster.scheduler.hide_work();

@@ -210,7 +210,8 @@ impl Pass {
     ) -> Arc<SchedulerView> {
         let view = matching::view(fleet, &self.spec, scheduler.name(), snapshot);
         let (client, evicted) = (Some(Arc::downgrade(scheduler)), self.memory.evicted.clone());
-        let mut view = SchedulerView { client, at_ms, evicted, ..view };
+        let calendar = self.leader.store().now().calendar;
+        let mut view = SchedulerView { client, at_ms, calendar, evicted, ..view };
         self.memory.removed =
             self.memory.removals.assess(fleet, &self.spec, &self.schedulers.liveness, &mut view);
         let witnesses = self.schedulers.liveness.witnesses();
@@ -228,6 +229,7 @@ impl Pass {
         view.note_joined(fleet, &self.memory.joined);
         self.memory.joined.clone_from(&view.joined);
         view.assess_readiness(fleet, &self.spec, &mut self.memory.not_ready);
+        view.note_room(fleet);
         view.note_occupied(fleet, &self.schedulers);
         view.demands =
             self.memory.pools.assess(fleet, &self.spec, &view, scheduler.placement_time());

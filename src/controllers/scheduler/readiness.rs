@@ -113,7 +113,10 @@ impl SchedulerView {
             let timeout_ms = fleet.scheduler_wait_ms(node);
             let fault = self.fault(fleet, node);
             let is_fault = fault.is_some();
-            let Some(reason) = fault.or_else(|| self.odd_taint(node)) else { continue };
+            // A team's taint says nothing about the result of a repair.
+            let taint =
+                || self.odd_taint(node).filter(|_| !node.is_being_verified() || node.is_joining());
+            let Some(reason) = fault.or_else(taint) else { continue };
             let is_busy = self.node(id).is_some_and(|seen| !seen.work.is_empty());
             let mut not_ready = NotReady {
                 reason: truncate_reason(with_join_failure(node, reason)),

@@ -94,7 +94,11 @@ fn of_listed(
             true => view.unresponsive_since_ms.get(id).is_some_and(is_abandoned),
             false => evicted.is_all_dead(&work, view.at_ms),
         },
-        obstacle: open.or(returned).or_else(|| evicted.refusal.clone()),
+        obstacle: open
+            .or(returned)
+            .or_else(|| evicted.refusal.clone())
+            .or_else(|| view.room_obstacle(fleet, node)),
+        replicas: work.iter().filter(|job| job.is_movable).map(|job| job.id.clone()).collect(),
         ..Testimony::new(occupancy, LogTime::from_ms(view.at_ms))
     }
 }

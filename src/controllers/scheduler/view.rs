@@ -5,7 +5,7 @@ use std::{
     sync::{Arc, Weak},
 };
 
-use navarch_fleet::{FleetState, Node};
+use navarch_fleet::{FleetState, LogTime, Node};
 use navarch_proto::{
     api::GpuProcesses,
     fleet::{NotReady, PoolDemand},
@@ -56,6 +56,8 @@ pub(crate) struct SchedulerView {
     pub(super) snapshot: Snapshot,
     /// When the poll started, in milliseconds on the replicated clock.
     pub(crate) at_ms: u64,
+    /// The time for schedules and maintenance windows.
+    pub(super) calendar: LogTime,
     /// The lost nodes that also do not respond to the scheduler, with the time this leader first
     /// observed that.
     pub(super) unresponsive_since_ms: BTreeMap<String, u64>,
@@ -96,6 +98,8 @@ pub(crate) struct SchedulerView {
     pub(super) processes: BTreeMap<String, GpuProcesses>,
     /// The names of the nodes whose GPUs have work that the scheduler does not know, while jobs are waiting.
     pub(super) occupied: BTreeSet<String>,
+    /// The GPUs of the largest replica that has room, and is about to be evicted.
+    pub(super) largest_leaving: u32,
     /// The job demand of each pool that autoscales on scheduler demand, by pool name.
     pub(crate) demands: BTreeMap<String, PoolDemand>,
 }

@@ -97,10 +97,14 @@ pub(super) async fn end(
     pod: &Work,
     ending: Ending,
 ) -> Result<(), SchedulerError> {
-    let all: Vec<Work> = list(api, node).await?.iter().map(Pod::identity).collect();
+    let pods = list(api, node).await?;
+    let all: Vec<Work> = pods.iter().map(Pod::identity).collect();
     let is_dead = ending == Ending::Dead;
+    // By default, a budget that is not met also protects the Pods that do not serve. Source: "Unhealthy
+    // Pod Eviction Policy", Kubernetes documentation.
+    let is_unready = pods.iter().any(|one| one.metadata.uid == pod.attempt && one.is_unready());
     let seconds = is_dead.then(|| (pod.grace_ms.min(Ending::DEAD_GRACE_MS) / 1_000).max(1));
-    match evict_pod(api, pod, seconds, !is_dead).await? {
+    match evict_pod(api, pod, seconds, !is_dead || is_unready).await? {
         Outcome::Refused(why) => Err(SchedulerError::Failed(format!("{}: {why}", pod.id))),
         Outcome::Gone | Outcome::Terminating => {
             returns.record(node, pod, &all);
@@ -147,7 +151,7 @@ async fn evict_pod(
         "metadata": { "uid": pod.attempt },
         "status": { "conditions": [{
             "type": "DisruptionTarget", "status": "True", "reason": "DeletionByNavarch",
-            "message": "the deadline of the node's drain has passed", "lastTransitionTime": api.now(),
+            "message": "the node's drain cannot wait for the Pod any longer", "lastTransitionTime": api.now(),
         }] },
     });
     api.patch(&[&path[..], &["status"]].concat(), Patch::Strategic, &disrupted).await?;

@@ -2,8 +2,9 @@ use serde_json::{Value, json};
 
 use super::mock_server::client;
 use crate::{
+    Ending,
     Eviction::{self, Everything, Graceful},
-    Scheduler as _, Spared,
+    Scheduler as _, Spared, Work,
 };
 
 /// Returns a list response with one Pod owned by a `ReplicaSet`.
@@ -85,5 +86,23 @@ async fn eviction_stops_waiting_for_a_pod_stuck_terminating_if_the_kubelet_is_un
         let node = json!({ "metadata": { "name": "n" }, "status": status });
         let (error_text, _) = evict(Graceful, &[overdue.clone(), (200, node)]).await;
         assert_eq!(error_text.is_empty(), is_done, "{ready}: {error_text}");
+    }
+}
+
+#[tokio::test]
+async fn pod_disruption_budget_protects_a_dead_pod_only_while_it_is_ready() {
+    for (ready, is_deleted) in [("True", false), ("Unknown", false), ("False", true)] {
+        let mut listed = pods(8, false);
+        listed.1["items"][0]["status"] =
+            json!({ "conditions": [{ "type": "Ready", "status": ready }] });
+        let answers = vec![
+            listed,
+            refusal(429, "DisruptionBudget", "no"),
+            (200, json!({})),
+            (200, json!({})),
+        ];
+        let (scheduler, _script, _folder) = client(answers).await;
+        let pod = Work { handle: "web/a".to_owned(), attempt: "u".to_owned(), ..Work::default() };
+        assert_eq!(scheduler.end("n", &pod, Ending::Dead).await.is_ok(), is_deleted, "{ready}");
     }
 }

@@ -60,7 +60,7 @@ fn fuzz_kubernetes_responses_decode_or_yield_short_printable_errors() {
                 let _ = (
                     pod.role(),
                     pod.work(true, u64::MAX),
-                    pod.requests(),
+                    pod.spec.requests(),
                     waiting::work(&pod, &Gangs::default(), None),
                 );
             }

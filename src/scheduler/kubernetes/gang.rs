@@ -61,7 +61,7 @@ pub(super) fn name(pod: &Pod) -> Option<&str> {
 }
 
 fn group_key(pod: &Pod) -> Option<Key<'_>> {
-    let (labels, namespace) = (&pod.metadata.labels, pod.metadata.namespace.as_str());
+    let (labels, namespace) = (&pod.metadata.labels.gang, pod.metadata.namespace.as_str());
     match pod.metadata.annotations.gang.name().or_else(|| labels.name()) {
         Some(name) => Some((POD_GROUP, namespace, name)),
         None => Some(("JobSet", namespace, labels.job_set.as_deref()?)),
@@ -89,7 +89,7 @@ fn declared_size(pod: &Pod) -> Option<u32> {
         after("minMember of group: "),
         keys.volcano_size.as_deref(),
         keys.kueue_size.as_deref(),
-        pod.metadata.labels.early_coscheduling_size.as_deref(),
+        pod.metadata.labels.gang.early_coscheduling_size.as_deref(),
     ];
     sizes.into_iter().find_map(|text| text?.parse().ok())
 }

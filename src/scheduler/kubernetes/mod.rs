@@ -11,7 +11,7 @@
 //! | `node` | a node's machine IDs and cordon state |
 //! | `pod` | which Pods count as work, and which can be rescheduled |
 //! | `pod_gpus` | which GPUs a Pod holds |
-//! | `room` | which replicas another node could take |
+//! | `successors`, `spread` | what a replica needs from another node |
 //! | `waiting`, `gang`, `devices`, `quantity` | what pending Pods need |
 //! | `queued` | jobs that have no Pods yet |
 //! | `hold`, `evict`, `health`, `events` | updates to nodes and Pods |
@@ -35,7 +35,7 @@
 //! | owned by a `DaemonSet`, annotated `daemonset-pod`, static, or terminated | no | no |
 //! | owned by a `ReplicaSet`, `StatefulSet` or `ReplicationController`, or annotated `safe-to-evict: "true"`, without devices | only while terminating on a cordoned node | yes |
 //! | the same, but tolerates Navarch's taint and would return | no | no |
-//! | the same owners, with devices | yes | yes |
+//! | the same owners, or any owner with that annotation, with devices | yes | yes |
 //! | owned by a `Job` or another kind, or without an owner | yes | no, it may finish |
 //! | annotated `safe-to-evict: "false"` or `do-not-disrupt: "true"` | yes | no, it may finish |
 //!
@@ -84,12 +84,13 @@ mod quantity;
 mod queued;
 mod reader;
 mod returns;
-mod room;
 mod slinky;
 mod slurm_workers;
 mod snapshot;
 #[cfg(test)]
 mod snapshot_test;
+mod spread;
+mod successors;
 mod taints;
 mod topology;
 mod transport;

@@ -7,6 +7,7 @@ use super::{
     gang::GangKeys,
     names::{GPUS, OWN_TAINTS, our_taint},
     quantity, slurm_workers,
+    spread::{AntiAffinity, Rule},
 };
 use crate::{
     Requirement, Resources, Toleration, Work,
@@ -45,9 +46,18 @@ pub(super) struct Metadata {
     pub uid: String,
     owner_references: Vec<Owner>,
     pub annotations: Annotations,
-    pub labels: GangKeys,
+    pub labels: Labels,
     pub creation_timestamp: Option<String>,
     deletion_timestamp: Option<String>,
+}
+
+/// The map comes first, because a flattened struct removes the keys that it reads.
+#[derive(Default, Deserialize)]
+pub(super) struct Labels {
+    #[serde(flatten)]
+    pub all: BTreeMap<String, String>,
+    #[serde(flatten)]
+    pub gang: GangKeys,
 }
 
 #[derive(Default, Deserialize)]
@@ -100,6 +110,7 @@ pub(super) struct Spec {
     pub node_name: String,
     pub node_selector: BTreeMap<String, String>,
     pub affinity: Affinity,
+    pub topology_spread_constraints: Vec<Rule>,
     containers: Vec<Container>,
     init_containers: Vec<Container>,
     resources: Requirements,
@@ -120,6 +131,7 @@ pub(super) struct Spec {
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct Affinity {
     pub node_affinity: NodeAffinity,
+    pub pod_anti_affinity: AntiAffinity,
 }
 
 #[derive(Default, Deserialize)]
@@ -299,7 +311,8 @@ impl Pod {
                 Role::RunToCompletion
             };
         }
-        let is_disposable = annotations.safe_to_evict == "true" && !self.has_devices();
+        let is_disposable =
+            annotations.safe_to_evict == "true" && !(self.has_devices() && owner.is_empty());
         if self.is_fixed() || !(is_disposable || RESCHEDULING_OWNERS.contains(&owner)) {
             return Role::RunToCompletion;
         }
@@ -333,6 +346,11 @@ impl Pod {
     /// Returns whether the kubelet has yet to assign devices to the Pod.
     pub(super) fn awaits_admission(&self) -> bool {
         self.status.phase == "Pending" && self.status.start_time.is_none() && self.has_devices()
+    }
+
+    /// Returns whether the kubelet reports that the Pod does not serve.
+    pub(super) fn is_unready(&self) -> bool {
+        self.status.conditions.iter().any(|one| one.kind == "Ready" && one.status == "False")
     }
 
     /// Returns whether the Pod was deleted or evicted. Its containers may still be running.
@@ -379,6 +397,8 @@ impl Pod {
             can_use_spare: self.has_devices() && self.owner().is_some(),
             crashed_ms: self.crashed_ms(now_ms).filter(|_| self.has_devices()),
             is_movable: self.role() == Role::Reschedulable && !self.is_still_protected(now_ms),
+            // An empty worker serves nothing.
+            fits_elsewhere: slurm_workers::is_worker(self),
             takes_jobs: slurm_workers::is_worker(self)
                 && !slurm_workers::is_closed(self)
                 && !self.is_terminating(),
@@ -393,7 +413,8 @@ impl Pod {
     /// Returns the fields of the Pod's work that never change.
     pub(super) fn identity(&self) -> Work {
         let Metadata { namespace, name, uid, .. } = &self.metadata;
-        let gpus = self.requests().into_iter().filter(|(name, _)| GPUS.contains(&name.as_str()));
+        let gpus =
+            self.spec.requests().into_iter().filter(|(name, _)| GPUS.contains(&name.as_str()));
         let seconds = self.spec.termination_grace_period_seconds.unwrap_or(DEFAULT_GRACE_SECONDS);
         Work {
             id: self.id(),
@@ -481,13 +502,15 @@ impl Pod {
             claim.resource_claim_name.as_deref().or_else(created)
         })
     }
+}
 
+impl Spec {
     /// Returns what the scheduler reserves for the Pod. Init containers run one at a time before the
     /// main containers, and sidecars keep running. Sources: "Init Containers", "Sidecar Containers",
     /// "Pod Overhead" and "Assign Pod-level CPU and memory resources", Kubernetes documentation.
     pub(super) fn requests(&self) -> Resources {
         let (mut running, mut peak) = (Resources::new(), Resources::new());
-        for container in &self.spec.init_containers {
+        for container in &self.init_containers {
             let mut together = container.resources.requested();
             add(&mut together, &running);
             raise(&mut peak, &together);
@@ -495,18 +518,16 @@ impl Pod {
                 running = together;
             }
         }
-        for container in &self.spec.containers {
+        for container in &self.containers {
             add(&mut running, &container.resources.requested());
         }
         raise(&mut peak, &running);
-        peak.extend(self.spec.resources.requests.clone());
-        add(&mut peak, &self.spec.overhead);
+        peak.extend(self.resources.requests.clone());
+        add(&mut peak, &self.overhead);
         peak.insert("pods".to_owned(), 1);
         peak
     }
-}
 
-impl Spec {
     /// Returns whether the Pod may be in a gang that Navarch cannot see: that of an unknown
     /// scheduler, or of kube-scheduler itself. Sources: "Scheduling Group" and "Workload Reference",
     /// Kubernetes documentation.

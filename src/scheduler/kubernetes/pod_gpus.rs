@@ -27,7 +27,7 @@ pub(super) fn add(work: &mut Work, pod: &Pod, devices: Option<&Devices<'_>>) {
     work.gpus = work.gpus.max(u32::try_from(whole).unwrap_or(u32::MAX));
 
     let requests =
-        pod.requests().into_iter().filter(|(name, _)| is_extended(name) && may_be_gpu(name));
+        pod.spec.requests().into_iter().filter(|(name, _)| is_extended(name) && may_be_gpu(name));
     let requested = requests.fold(0, |sum, (_, count)| count.saturating_add(sum));
     let is_complete = pod.extended_claim().is_some() || requested <= reported.len() as u64;
     // NVIDIA's device plugin numbers the time slices of a GPU like `GPU-1234::3`.

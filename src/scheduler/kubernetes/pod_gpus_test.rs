@@ -6,7 +6,7 @@ use super::{
     snapshot::build,
     snapshot_test::{node, read},
 };
-use crate::{GpuName, GpuSet, SchedulerNode};
+use crate::{GpuName, GpuSet, Room, SchedulerNode};
 
 fn pod(name: &str, owner: &str, limits: Value) -> Value {
     json!({
@@ -127,10 +127,66 @@ fn each_free_gpu_is_a_place_for_only_one_replica_and_pending_pods_go_first() {
         replica("there", "b"),
         replica("pending", ""),
     ];
-    let seen = nodes(&[cordoned, open], &pods, &[], &[]);
+    assert_eq!(places(&[cordoned, open], &pods), [false, true, false]);
+}
+
+/// Returns whether each replica of the first node has a place on another.
+fn places(nodes: &[Value], pods: &[Value]) -> Vec<bool> {
+    let snapshot = build(&read(nodes), &read(pods), &Queued::default(), None, 0);
+    let mut room = Room::new(&snapshot, &std::collections::HashSet::new());
+    snapshot.nodes[0].work.iter().map(|one| room.take(one)).collect()
+}
+
+#[test]
+fn replica_has_no_place_beside_one_that_it_must_avoid() {
+    let rule = |key: &str, app: &str| json!({ "topologyKey": key, "labelSelector": { "matchLabels": { "app": app } } });
+    let avoid = |rule| json!({ "affinity": { "podAntiAffinity": { "requiredDuringSchedulingIgnoredDuringExecution": [rule] } } });
+    let spread = |skew: u32, when: &str| {
+        let mut rule = rule("kubernetes.io/hostname", "model");
+        (rule["maxSkew"], rule["whenUnsatisfiable"]) = (skew.into(), when.into());
+        json!({ "topologySpreadConstraints": [rule] })
+    };
+    for (rules, has_place) in [
+        (avoid(rule("kubernetes.io/hostname", "model")), false),
+        (avoid(rule("kubernetes.io/hostname", "other")), true),
+        (spread(1, "DoNotSchedule"), false),
+        (spread(2, "DoNotSchedule"), true),
+        (spread(1, "ScheduleAnyway"), true),
+    ] {
+        let mut all = [(); 2].map(|()| node("True", json!({ "nvidia.com/gpu": "8", "pods": "9" })));
+        all[0]["spec"] = json!({ "unschedulable": true });
+        all[1]["metadata"]["name"] = json!("b");
+        let pods = ["a", "b"].map(|node| {
+            let mut pod = pod(node, "ReplicaSet", json!({ "nvidia.com/gpu": "1" }));
+            (pod["spec"]["nodeName"], pod["metadata"]["labels"]) =
+                (json!(node), json!({ "app": "model" }));
+            pod["spec"].as_object_mut().unwrap().extend(rules.as_object().unwrap().clone());
+            pod
+        });
+        assert_eq!(places(&all, &pods), [has_place], "{rules}");
+    }
+}
+
+#[test]
+fn job_between_two_attempts_expects_its_missing_pods() {
+    let missing = |status: Value| {
+        let running = pod("one", "Job", json!({ "nvidia.com/gpu": "8" }));
+        let spec =
+            json!({ "parallelism": 3, "completions": 4, "template": { "spec": running["spec"] } });
+        let job = json!({ "metadata": { "namespace": "web", "name": "owner" }, "spec": spec, "status": status });
+        let queued = Queued { jobs: read(&[job]), ..Queued::default() };
+        build(&[], &read(&[running]), &queued, None, 0)
+            .arriving
+            .iter()
+            .map(|one| one.count)
+            .sum::<u32>()
+    };
+    assert_eq!(missing(json!({})), 0);
+    assert_eq!(missing(json!({ "failed": 2 })), 2);
+    assert_eq!(missing(json!({ "failed": 2, "succeeded": 2 })), 1);
     assert_eq!(
-        seen[0].work.iter().map(|one| one.fits_elsewhere).collect::<Vec<_>>(),
-        [false, true, false]
+        missing(json!({ "failed": 7, "conditions": [{ "type": "Failed", "status": "True" }] })),
+        0
     );
 }
 

@@ -87,7 +87,8 @@ fn daemonset_pod_and_safe_to_evict_annotations_change_how_a_drain_treats_a_pod()
         ("ExtendedDaemonSetReplicaSet", &daemon, 0, Role::NodeBound),
         ("", &safe, 0, Role::Reschedulable),
         ("Job", &safe, 0, Role::Reschedulable),
-        ("Job", &safe, 8, Role::RunToCompletion),
+        ("RayCluster", &safe, 8, Role::Reschedulable),
+        ("", &safe, 8, Role::RunToCompletion),
         ("", &contradictory, 0, Role::RunToCompletion),
     ] {
         let spec = json!({ "containers": [container(gpus)] });
@@ -136,6 +137,7 @@ fn pod_gpu_request_is_peak_of_init_and_main_containers() {
         let spec = json!({ "initContainers": init, "containers": main });
         assert_eq!(
             pod("Job", json!({}), spec, json!({}))
+                .spec
                 .requests()
                 .get("nvidia.com/gpu")
                 .copied()

@@ -1,13 +1,16 @@
 //! Work that has no Pods yet. It launches no machines, and is listed with what it waits for.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::Arc,
+};
 
 use navarch_outbound::quote;
 use serde::Deserialize;
 
 use super::{
     gang::Gangs,
-    pod::{self, Condition, Owner, is_extended},
+    pod::{self, Condition, Owner, Pod, is_extended},
     waiting::node_selector,
 };
 use crate::WaitingWork;
@@ -45,6 +48,8 @@ struct Labels {
 struct Status {
     phase: String,
     conditions: Vec<Condition>,
+    succeeded: u32,
+    failed: u32,
 }
 
 #[derive(Default, Deserialize)]
@@ -72,6 +77,8 @@ pub(super) type PodGroup = Resource<PodGroupSpec>;
 #[serde(default)]
 pub(super) struct JobSpec {
     suspend: bool,
+    parallelism: Option<u32>,
+    completions: Option<u32>,
     template: Template,
 }
 
@@ -125,6 +132,18 @@ impl Job {
         let why = if labels.queue.is_some() { KUEUE } else { "its resumption (it is suspended)" };
         Some(WaitingWork { node_selector: node_selector(pod), ..self.work(name, why, "") })
     }
+
+    /// Returns how many Pods the Job wants, if one has failed and it will try again. It waits for up to
+    /// six minutes before that. Source: "Pod backoff failure policy", Kubernetes documentation.
+    fn retried_pods(&self) -> Option<u32> {
+        let (JobSpec { suspend, parallelism, completions, template }, status) =
+            (&self.spec, &self.status);
+        let is_over = self.has_any(&["Complete", "Failed", "FailureTarget", "SuccessCriteriaMet"]);
+        // Without `completions`, the first success ends the Job.
+        let left = completions.unwrap_or(if status.succeeded > 0 { 0 } else { u32::MAX });
+        (status.failed > 0 && !suspend && !is_over && template.spec.has_devices())
+            .then(|| parallelism.unwrap_or(1).min(left.saturating_sub(status.succeeded)))
+    }
 }
 
 impl Workload {
@@ -158,6 +177,40 @@ impl PodGroup {
 }
 
 impl Queued {
+    /// Returns the Pods of the Jobs that are between two attempts. Resource claims are not sized, so a Pod with
+    /// one counts with its other resources.
+    pub(super) fn retries(&self, pods: &[Arc<Pod>]) -> Vec<WaitingWork> {
+        let retried = self.jobs.iter().filter_map(|job| {
+            Some((
+                (job.metadata.namespace.as_str(), job.metadata.name.as_str()),
+                (job, job.retried_pods()?),
+            ))
+        });
+        let mut missing: HashMap<_, _> = retried.collect();
+        for pod in pods {
+            let Some(owner) = pod.owner().filter(|owner| owner.kind == "Job") else { continue };
+            if let Some((_, count)) =
+                missing.get_mut(&(pod.metadata.namespace.as_str(), owner.name.as_str()))
+            {
+                *count = count.saturating_sub(1);
+            }
+        }
+        let work = |((namespace, name), (job, count)): ((&str, &str), (&Arc<Job>, u32))| {
+            let pod = &job.spec.template.spec;
+            WaitingWork {
+                id: quote(format!("the next attempt of Job {namespace}/{name}").as_bytes()),
+                count,
+                per_node: pod.requests(),
+                node_selector: node_selector(pod),
+                tolerations: pod.tolerations.clone(),
+                ..WaitingWork::default()
+            }
+        };
+        let mut all: Vec<_> = missing.into_iter().map(work).filter(|one| one.count > 0).collect();
+        all.sort_unstable();
+        all
+    }
+
     /// Returns each job once. Kueue's record has precedence, because it has the reason.
     pub(super) fn waiting(&self, gangs: &Gangs<'_>) -> Vec<WaitingWork> {
         let groups = self.groups.iter().filter(|one| !gangs.has_pods(one));

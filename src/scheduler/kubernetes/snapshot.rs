@@ -14,7 +14,7 @@ use super::{
     pod::Pod,
     pod_gpus,
     queued::Queued,
-    room, waiting,
+    spread, successors, waiting,
 };
 use crate::{
     SchedulerNode, Snapshot, WaitingWork, Work,
@@ -40,7 +40,6 @@ pub(super) fn build(
         }
     }
     nodes.iter_mut().for_each(|node| gpu_clients::conclude(&mut node.gpu_clients, &node.labels));
-    room::mark(&mut nodes, pods, devices);
     count_job_gpus(&mut nodes, pods);
     // A Pod waits for preemption only if its nominated node still exists and responds (source:
     // kubernetes/autoscaler#3846). A member of a gang is also nominated for a free node while it
@@ -74,9 +73,14 @@ pub(super) fn build(
     if plugins.any(|plugin| !plugin.tolerates_cordon) {
         nodes.iter_mut().for_each(|node| node.gpu_clients.expects_plugin = true);
     }
-    let work = |(work, (count, reason))| WaitingWork { count, reason, ..work };
+    let work = |(mut work, (count, reason))| {
+        spread::count_from_least(&mut work, &nodes);
+        WaitingWork { count, reason, ..work }
+    };
     let waiting = pending.into_iter().map(work).chain(queued.waiting(&gangs)).collect();
-    Snapshot { nodes, waiting, ..Snapshot::default() }
+    let mut arriving = successors::arriving(pods, devices, now_ms);
+    arriving.extend(queued.retries(pods));
+    Snapshot { nodes, waiting, arriving, ..Snapshot::default() }
 }
 
 /// Gives each Pod the GPUs of its gang, whose members wait for each other, or else its own.
@@ -109,15 +113,25 @@ fn add_pod(node: &mut SchedulerNode, pod: &Pod, devices: Option<&Devices<'_>>, n
         node.named_pods.push((pod.metadata.name.clone(), pod.id()));
     }
     let is_held = node.cordoned_by_us.is_some() || node.cordoned_by_others.is_some();
+    // The requests of daemons are subtracted from the node's shape.
+    let needs = (!pod.is_daemon()).then(|| successors::like(pod, devices));
+    if let Some(needs) = &needs {
+        add(
+            &mut node.used,
+            &needs.as_ref().map_or_else(|| pod.spec.requests(), WaitingWork::takes),
+        );
+    }
     match (pod.work(is_held, now_ms), &mut node.shape) {
         (Some(mut work), _) => {
+            work.successor =
+                needs.flatten().filter(|_| work.is_movable && !work.fits_elsewhere).map(Arc::new);
             pod_gpus::add(&mut work, pod, devices);
             let is_protected = work.is_protected || node.protection.is_some();
             node.work.push(Work { is_protected, ..work });
         }
         (None, Some(shape)) if pod.is_daemon() => {
-            subtract(&mut shape.resources, &pod.requests(), 1)
+            subtract(&mut shape.resources, &pod.spec.requests(), 1)
         }
-        (None, _) => add(&mut node.used_by_services, &pod.requests()),
+        (None, _) => add(&mut node.used_by_services, &pod.spec.requests()),
     }
 }

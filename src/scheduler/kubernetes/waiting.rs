@@ -4,6 +4,7 @@ use super::{
     devices::{Claimed, Devices},
     gang::{Gangs, Membership},
     pod::{Condition, Pod, Role, Spec},
+    spread,
 };
 use crate::{Operator, Requirement, WaitingWork, waiting::add};
 
@@ -36,13 +37,14 @@ pub(super) fn work(
         Err(why) => (Claimed::default(), Some(why)),
     };
     let reason = message.split(" preemption: ").next().unwrap_or_default();
-    let mut per_node = pod.requests();
+    let mut per_node = pod.spec.requests();
     add(&mut per_node, &claimed.resources);
     Some(WaitingWork {
         id,
         count: 1,
         nodes: 1,
         per_node,
+        spread: spread::groups(pod),
         is_exclusive: claimed.is_exclusive,
         gang,
         rank,

@@ -226,7 +226,7 @@ impl Scheduler for Slurm {
             nodes.into_iter().map(|node| node.describe(&self.health_check_prefixes)).collect();
         let (limits, warning) = self.limits.read(&self.api, &self.clock, &jobs).await;
         let ended = jobs.iter().filter_map(Job::ended).collect();
-        let mut snapshot = Snapshot { nodes, waiting: Vec::new(), ended, warning };
+        let mut snapshot = Snapshot { nodes, ended, warning, ..Snapshot::default() };
         self.finished.lock().update(&jobs);
         self.add_jobs(&jobs, &limits, &mut snapshot)?;
         // Slurm may not be configured to track GPUs. A node without a GPU count is taken to have no

@@ -30,7 +30,9 @@ const RACKS_EVERY: u64 = 3;
 const RISE_EVERY: u64 = 10;
 /// One in this many random scenarios has multi-node jobs and too little capacity for some of them.
 const GANGS_EVERY: u64 = 11;
-/// How long those scenarios last, so that repeated attempts add up.
+/// Of the scenarios with a scheduler and without those, one in this many has model servers.
+const MODELS_EVERY: u64 = 3;
+/// How long the scenarios with multi-node jobs last, so that repeated attempts add up.
 const GANGS_DURATION: u32 = 16 * HOUR;
 /// The share of random scenarios with unusual jobs and with commands that change deadlines.
 const JOB_EVENTS_PERCENT: usize = 70;
@@ -114,11 +116,7 @@ impl Scenario {
             let commands = (0..dice.between(1, 4)).map(|_| operation_command(&dice, &events));
             events.extend(commands.collect::<Vec<_>>());
         }
-        if dice.chance(15) {
-            // The leader changes while Navarch is still handling an event.
-            let at = events[dice.0.below(events.len())].at + dice.between(0, 5 * MINUTE);
-            events.push(Event { at, target: 0, action: Action::Fault(Fault::LeaderChange) });
-        }
+        events.extend(dice.chance(15).then(|| leader_change(&dice, &events)));
         events.extend(dice.chance(10).then(|| wrong_termination(&dice, duration - calm)));
         if dice.chance(10) {
             events.extend(scale_down_with_interference(&dice, duration - calm));
@@ -162,7 +160,23 @@ impl Scenario {
             add_workshop(&dice, &mut events);
         }
         add_exits(&dice, &setup, &mut events);
+        add_models(seed, level, &mut setup);
         Self { seed, level, rises_at, duration, setup, events }
+    }
+}
+
+/// Returns a change of the leader while Navarch is still handling one of the events.
+fn leader_change(dice: &Dice, events: &[Event]) -> Event {
+    let at = events[dice.0.below(events.len())].at + dice.between(0, 5 * MINUTE);
+    Event { at, target: 0, action: Action::Fault(Fault::LeaderChange) }
+}
+
+/// Lets some of the fleets that have a scheduler and no gangs serve models.
+fn add_models(seed: u64, level: u32, setup: &mut Setup) {
+    let has_gangs = seed % GANGS_EVERY == 3;
+    if setup.workloads == Workloads::Scheduler && !has_gangs && seed.is_multiple_of(MODELS_EVERY) {
+        (setup.serves_models, setup.shared_nodes) = (true, true);
+        setup.consolidates = level > OPERATING_LEVEL;
     }
 }
 
@@ -364,6 +378,8 @@ fn setup(dice: &Dice, is_long: bool) -> Setup {
         job_gap: dice.pick(&[60, 600, 3_600]),
         pools: (0..pools).map(|_| pool(dice, dice.between(sizes.0, sizes.1))).collect(),
         scripted_jobs: false,
+        serves_models: false,
+        consolidates: false,
         site: None,
         rack_size: None,
     }

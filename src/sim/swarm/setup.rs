@@ -36,6 +36,12 @@ pub(crate) struct Setup {
     /// Whether the pools set `workload.reset_one_gpu`, and the agents can do that.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) resets_one_gpu: bool,
+    /// Whether most jobs are replicas, which a drain moves to another machine.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) serves_models: bool,
+    /// Whether the pools with a queue set `consolidate`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) consolidates: bool,
     /// The longest time that a machine in service waits for its next job, in seconds.
     pub(crate) job_gap: u64,
     /// Whether only the scenario's events start jobs.
@@ -185,7 +191,7 @@ pub(crate) fn pool_name(index: usize) -> String {
 impl Setup {
     /// Returns whether the scheduler can end a job without its neighbor.
     pub(crate) fn ends_single_jobs(&self) -> bool {
-        self.shared_nodes && (self.is_kubernetes() || self.resets_one_gpu)
+        self.shared_nodes && (self.is_kubernetes() || self.resets_one_gpu || self.serves_models)
     }
 
     /// Returns whether a workload system reports the jobs of a node.
@@ -301,6 +307,10 @@ impl PoolSetup {
             Preflight::BurnIn => format!("  preflight: {BURN_IN}"),
             Preflight::Misspelled => "  preflight: burnin".to_owned(),
         }));
+        lines.extend(
+            (setup.consolidates && self.has_queue() && self.external.is_none())
+                .then(|| "consolidate: true".to_owned()),
+        );
         let mut workload =
             Vec::from_iter(self.drain_deadline.map(|s| format!("drain_deadline: {s}s")));
         workload

@@ -141,6 +141,15 @@ fn invariants_about_restarts_fail_if_a_crashed_job_is_left_or_requeued_twice() {
 }
 
 #[test]
+#[cfg(debug_assertions)]
+fn invariant_about_replicas_fails_if_a_planned_eviction_needs_no_room() {
+    let scenario = Scenario::from_yaml(include_str!("scenarios/full-cluster.yaml")).unwrap();
+    let run = || Swarm::default().run(&scenario).unwrap().violation.map(|one| one.invariant);
+    assert_eq!(run(), None);
+    assert_eq!(navarch_fleet::JobRule::Room.while_removed(run), Some(Invariant::ReplicasHaveRoom));
+}
+
+#[test]
 fn each_known_failure_still_violates_its_invariant() {
     let swarm = Swarm::default();
     for text in documents(KNOWN_FAILURES) {

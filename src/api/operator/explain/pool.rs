@@ -5,7 +5,7 @@ use navarch_proto::{
     fleet::{DecisionInputs, LastDecision, PoolSpec},
 };
 use navarch_provider::drift::Drift;
-use navarch_scaling::{Autoscalers, from_inputs, with_demand};
+use navarch_scaling::{Autoscalers, from_inputs, with_demand, with_floor};
 use navarch_store::liveness::Liveness;
 use navarch_util::plural;
 use tonic::Status;
@@ -334,6 +334,7 @@ fn reproduced(spec: &PoolSpec, last: &LastDecision, autoscalers: &Autoscalers) -
         }
         Some(_) => return None,
     };
+    let again = with_floor(again, &view, inputs.floor.as_ref());
     let target = view.limits.clamp(again.target);
     Some((target, again.cause.as_str()) == (last.target, last.cause.as_str()))
 }

@@ -177,11 +177,12 @@ impl Deadlines {
         // before a third scale-up can happen.
         scene.sleep(36 * MINUTE).await;
         scene.behavior.load.lock().unwrap().insert("elastic".to_owned(), 5.0);
+        let fallen_ms = scene.now_ms();
         scene.sleep(80 * MINUTE).await;
         self.check_loss(scene, opened_ms);
         self.check_registration(scene);
         self.check_unhealthy_node(scene);
-        self.check_scaling(scene);
+        self.check_scaling(scene, fallen_ms);
         self.check_backoff(scene);
         self.after(scene, "command-expired", |_| true, 20 * MINUTE);
         let drained = format!("node/{}", self.drained);
@@ -263,9 +264,9 @@ impl Deadlines {
         assert!(!scene.nodes("ill").contains(&self.ill));
     }
 
-    /// Asserts that the pool is first resized when autoscaling resumes, and that resizes are one
-    /// cooldown apart, within one autoscaler interval.
-    fn check_scaling(&self, scene: &Scene) {
+    /// Asserts that the pool is first resized when autoscaling resumes, and then one cooldown after the
+    /// last resize or the fall in load, within one autoscaler interval.
+    fn check_scaling(&self, scene: &Scene, fallen_ms: u64) {
         let moves = scene.moves("elastic").into_iter();
         let decided: Vec<u64> = moves.filter(|&at| at >= self.start_ms).collect();
         let interval_ms = 30_000;
@@ -274,9 +275,12 @@ impl Deadlines {
         // The pool scales up twice and down twice. The second scale-down does not wait for the
         // drain of the first.
         assert_eq!(decided.len(), 4);
-        for pair in decided.windows(2) {
-            let apart = pair[1] - pair[0];
-            assert!((300_000..=300_000 + interval_ms).contains(&apart), "{decided:?}");
+        // The autoscaler learns of the fall from the next heartbeat, at its next run.
+        let unaware_ms = HEARTBEAT_INTERVAL_MS + interval_ms;
+        let starts = [(decided[0], 0), (fallen_ms, unaware_ms), (decided[2], 0)];
+        for ((start_ms, late_ms), resized_ms) in starts.into_iter().zip(&decided[1..]) {
+            let expected = 300_000..=300_000 + late_ms + interval_ms;
+            assert!(expected.contains(&(resized_ms - start_ms)), "{decided:?}");
         }
     }
 

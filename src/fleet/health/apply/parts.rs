@@ -1,6 +1,8 @@
 //! Follows the parts of a machine from one registration to the next. A fault leaves with its GPU, and
 //! comes with that GPU to another machine.
 
+use std::sync::Arc;
+
 use navarch_agent_protocol::{machine_checks::is_latched, pci_address::PciAddress};
 use navarch_proto::api::{DecidingEvent, GpuInfo};
 
@@ -56,7 +58,7 @@ fn keep_over_boot(state: &mut FleetState, before: &Node) {
 }
 
 /// Ends the faults of the parts that have been exchanged.
-fn end_exchanged(state: &mut FleetState, context: &Context<'_>, before: &Node, node: &Node) {
+fn end_exchanged(state: &mut FleetState, context: &mut Context<'_>, before: &Node, node: &Node) {
     let earlier = before.inventory();
     let gone = inventory::exchanged(&earlier, &node.inventory());
     if gone.is_empty() {
@@ -84,6 +86,27 @@ fn end_exchanged(state: &mut FleetState, context: &Context<'_>, before: &Node, n
     let left: Vec<_> = current.iter().filter(|one| !is_ended(one)).cloned().collect();
     quarantined_gpus::keep_faults(state, context, before, is_gone);
     edit(state, node.id.as_str(), |lifecycle| lifecycle.conditions = left);
+    follow_faults(state, context, before);
+}
+
+/// Passes a node's faults on to the new machines that have its GPUs, once it has gone silent or has given them up.
+/// A machine that is older than the fault is left alone, because the node's agent may have made up the UUID.
+pub(crate) fn follow_faults(state: &mut FleetState, context: &mut Context<'_>, node: &Node) {
+    for fault in node.faults().filter(|fault| fault.outlasts_boots()) {
+        let uuid = state.gpu_of(node, fault.event.as_deref());
+        let is_new = |other: &&Arc<Node>| {
+            let first_at =
+                if other.incarnation <= 1 { other.registered_at } else { other.pool_since };
+            fault.first_seen < first_at && other.faults().all(|one| *one.rule != *QUARANTINE_RULE)
+        };
+        let holders: Vec<_> =
+            state.nodes.other_holders(&node.id, &uuid).filter(is_new).cloned().collect();
+        for holder in holders {
+            let mut others = holder.inventory().gpus;
+            others.retain(|gpu| *gpu.uuid != *uuid);
+            recognize(state, context, holder.id.as_str(), &others);
+        }
+    }
 }
 
 /// Gives a node the faults that its new GPUs have had elsewhere. `known` are the GPUs that it had.

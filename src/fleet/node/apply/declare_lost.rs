@@ -6,6 +6,7 @@ use super::scheduling;
 use crate::{
     breaker::apply::breaker_changes,
     event::{Context, Event, EventKind, Subject},
+    health::apply::parts,
     ids::Revision,
     instance::apply::launch_failures,
     limits::MAX_REASON_BYTES,
@@ -55,5 +56,6 @@ pub(crate) fn apply(
         .change("liveness", "beating", "lost");
     context.emit(scheduling::with_status_change(event, state, &node));
     launch_failures::record_node(state, context, &node, &reason);
+    parts::follow_faults(state, context, &node);
     Ok(shared::accepted_node(state, node.id.as_str()))
 }

@@ -2,7 +2,7 @@ use navarch_proto::fleet::{Accepted, ForgetNode, RemoveNodes};
 
 use crate::{
     event::{Context, Event, EventKind, Subject},
-    health::apply::quarantined_gpus,
+    health::apply::{parts, quarantined_gpus},
     incident::apply::follow,
     limits::MAX_REFRESHED,
     node::{model::status_word, scheduling_state::SchedulingState},
@@ -94,6 +94,7 @@ pub(crate) fn remove(state: &mut FleetState, context: &mut Context<'_>, id: &str
         quarantined_gpus::keep_faults(state, context, &node, |_| true);
     }
     state.nodes.remove(id);
+    parts::follow_faults(state, context, &node);
     state.histories.remove(id);
     state.commands.remove_node(id);
     let event = Event::new(EventKind::NodeForgotten, Subject::Node(id))

@@ -22,6 +22,8 @@ pub enum JobRule {
     Boot,
     /// A job is restarted once for a failure.
     SingleRestart,
+    /// A planned eviction needs room for its replica.
+    Room,
 }
 
 #[cfg(debug_assertions)]

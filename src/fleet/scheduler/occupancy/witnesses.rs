@@ -70,6 +70,8 @@ pub struct Testimony {
     pub is_dead: bool,
     /// Why the work does not leave, such as a refused eviction.
     pub obstacle: Option<String>,
+    /// The IDs of the jobs that a drain evicts, instead of waiting for them.
+    pub replicas: Vec<String>,
 }
 
 impl Testimony {
@@ -83,6 +85,7 @@ impl Testimony {
             grace_ends,
             is_dead: false,
             obstacle: None,
+            replicas: Vec::new(),
         }
     }
 }
@@ -113,6 +116,8 @@ pub struct Observed {
     pub is_dead: bool,
     /// See [`Testimony::obstacle`].
     pub obstacle: Option<String>,
+    /// See [`Testimony::replicas`].
+    pub replicas: Vec<String>,
 }
 
 impl Observed {
@@ -142,7 +147,14 @@ impl FleetState {
         if let Some(at) = agent.powered_off_at.filter(|at| node.is_powered_off(*at, now)) {
             let grace_ends = Some(LogTime::default());
             let occupancy = Occupancy::Free;
-            return Observed { occupancy, at, grace_ends, is_dead: false, obstacle: None };
+            return Observed {
+                occupancy,
+                at,
+                grace_ends,
+                is_dead: false,
+                obstacle: None,
+                replicas: Vec::new(),
+            };
         }
         let has_system = system.is_some() && self.has_system_witness(node);
         let by_agent = self.agent_answer(node, agent, has_system, now);
@@ -162,8 +174,8 @@ impl FleetState {
             (busy @ Occupancy::Busy(_), _) | (_, busy @ Occupancy::Busy(_)) => (busy, now),
             (Occupancy::Free, unknown) | (unknown, _) => (unknown, now),
         };
-        let Testimony { grace_ends, is_dead, obstacle, .. } = system;
-        Observed { occupancy, at, grace_ends, is_dead, obstacle }
+        let Testimony { grace_ends, is_dead, obstacle, replicas, .. } = system;
+        Observed { occupancy, at, grace_ends, is_dead, obstacle, replicas }
     }
 
     /// Returns whether the node is free only if its agent says so.

@@ -9,6 +9,7 @@ mod dry_runs;
 mod external;
 mod jobs;
 mod queries;
+mod replicas;
 mod restarts;
 mod rollouts;
 mod states;
@@ -51,6 +52,8 @@ pub enum Invariant {
     RestartsNeedFailure,
     /// A job that has crashed on a stopped GPU is requeued, unless a safeguard holds it.
     CrashedJobsRestart,
+    /// No eviction that Navarch itself has decided on leaves a working replica without room.
+    ReplicasHaveRoom,
     /// A drain that waits for a job has a deadline or an alert.
     WaitsAreAlerted,
     /// No machine in maintenance is reset, rebooted or terminated.
@@ -170,6 +173,9 @@ impl Oracle {
         let disruptions = std::mem::take(&mut world.disruptions);
         let mut findings: Vec<_> =
             disruptions.iter().filter_map(|one| self.judge(one, world, fleet)).collect();
+        for (number, replica) in std::mem::take(&mut world.stranded) {
+            findings.extend(replicas::judge(&world.machines[number], replica, world, fleet));
+        }
         self.remember(world, fleet);
         self.count_down(world, fleet);
         findings

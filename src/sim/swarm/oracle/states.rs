@@ -414,6 +414,8 @@ fn is_short(world: &World, fleet: &FleetState, pool: usize) -> Option<Finding> {
             || is_interrupted(machine, now)
             || machine.faults.iter().any(|fault| fault.is_overridden)
             || (setup.repairs.contains(&Remedy::RepairHost) && machine.crash.is_some());
+        // A job that came past the cordon delays the preflight check, and `max_nodes` allows no substitute.
+        let is_occupied = is_full && machine.job.is_some_and(|job| job.is_stray);
         // A machine with a command in progress counts toward the target, because a repair may take
         // longer than the time for which a pool may stay below its target.
         awaits_operator(machine, world)
@@ -421,6 +423,7 @@ fn is_short(world: &World, fleet: &FleetState, pool: usize) -> Option<Finding> {
             || has_stale_fault(machine, fleet)
             || seems_to_have_left(machine, world, fleet)
             || is_in_turn(machine, fleet)
+            || is_occupied
             || if is_broken { is_kept } else { world.accepts_work(machine, fleet) }
     };
     let is_short = world.members(pool).filter(is_accounted_for).count() < target(fleet, pool);

@@ -44,15 +44,11 @@ events: [
   ]
 ---
 # machines-are-used: a pool of Go daemons takes hours to shrink
-seed: 540007671
+seed: 4
 level: 5
 duration: 14400
 setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 100, job_gap: 3600, pools: [{min_nodes: 1, nodes: 30, max_nodes: 30, spares: 0, auto_replace: false, repairs: [], preflight: burn-in, reserved: false, autoscaling: scheduled, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}]}
 events: [
-  {at: 804, target: 26, command: {kind: restore, age: 780}},
-  {at: 1768, target: 26, command: {kind: terminate, deadline: 3600}},
-  {at: 2061, target: 28, command: {kind: scale, by: -1}},
-  {at: 3817, target: 16, fault: {kind: notice, notice: reclaim, lead: 120, withdrawn_after: null}},
   ]
 ---
 # operations-progress: a repair that waits for a silent node behind a breaker is not listed

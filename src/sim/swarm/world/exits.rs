@@ -52,7 +52,7 @@ impl World {
         let now = self.now;
         let number = self.select(target, |one| one.is_running(now))?;
         let machine = &mut self.machines[number];
-        let job = machine.listed_job(now)?;
+        let job = machine.listed_job(now).filter(|job| !job.is_replica)?;
         // A job can start on a GPU whose repair Navarch has not verified yet.
         let was_stopped =
             [machine.stopped_in_boot, machine.halted_in_boot].contains(&Some(machine.boots));

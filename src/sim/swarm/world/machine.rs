@@ -137,6 +137,8 @@ pub(crate) struct Job {
     pub(crate) is_mapped: bool,
     /// Whether the job started without regard to a cordon.
     pub(crate) is_stray: bool,
+    /// Whether an eviction moves the job to another machine.
+    pub(crate) is_replica: bool,
 }
 
 #[derive(Clone)]
@@ -255,6 +257,7 @@ impl Machine {
             gpus,
             is_mapped,
             is_stray,
+            is_replica: false,
         })
     }
 

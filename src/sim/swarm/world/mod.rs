@@ -7,6 +7,7 @@ mod exits;
 mod gangs;
 mod machine;
 mod owner;
+mod replicas;
 mod reports;
 mod workloads;
 
@@ -61,6 +62,8 @@ pub(crate) struct World {
     pub(crate) webhook_down_until: u64,
     /// The jobs that have exited, and that the scheduler still lists.
     pub(crate) ended: Vec<EndedJob>,
+    /// The replicas that were evicted without room since the invariants were last checked, with their machines' numbers.
+    pub(crate) stranded: Vec<(usize, Job)>,
     /// What Navarch has done to machines since the invariants were last checked.
     pub(crate) disruptions: Vec<Disruption>,
 }
@@ -163,6 +166,7 @@ impl SharedWorld {
             tracks_parts: false,
             webhook_down_until: 0,
             ended: Vec::new(),
+            stranded: Vec::new(),
             disruptions: Vec::new(),
         })))
     }
@@ -260,6 +264,10 @@ impl World {
             machine.start_job(now, now + minutes * MINUTE);
             if self.setup.shared_nodes && !(draw >> 16).is_multiple_of(4) {
                 machine.share(draw >> 24);
+            }
+            for job in machine.job.iter_mut().chain(&mut machine.neighbor) {
+                job.is_replica =
+                    self.setup.serves_models && job.uses_gpus && !(draw >> 40).is_multiple_of(4);
             }
         }
     }

@@ -1,17 +1,17 @@
 //! The simulated workload system, which Navarch reaches as a scheduler or through webhooks. A job
 //! runs to its end unless it is evicted or its machine stops.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, sync::Arc};
 
 use async_trait::async_trait;
 use navarch_notify::{DrainStatus, Notice, Notifier, NotifyError};
-use navarch_proto::fleet::HandOver;
+use navarch_proto::fleet::{HandOver, NodeShape};
 use navarch_scheduler::{
-    Ending, Eviction, GpuName, GpuSet, LiftableCordon, NodeEvent, OwnerRequest, Ownership, Requeue,
-    Scheduler, SchedulerError, SchedulerNode, Snapshot, Spared, WaitingWork, Work,
+    Ending, Eviction, GpuName, GpuSet, LiftableCordon, NodeEvent, Owner, OwnerRequest, Ownership,
+    Requeue, Scheduler, SchedulerError, SchedulerNode, Snapshot, Spared, WaitingWork, Work,
 };
 
-use super::{Act, Job, Machine, SharedWorld, World, machine::GPUS};
+use super::{Act, Job, Machine, SharedWorld, World, machine::GPUS, replicas::resources};
 use crate::swarm::{
     scenario::Defect,
     setup::{Workloads, pool_name},
@@ -62,7 +62,14 @@ impl World {
         });
     }
 
-    fn scheduler_node(&self, machine: &Machine) -> SchedulerNode {
+    /// Returns whether the scheduler has a node for the machine.
+    pub(super) fn is_listed(&self, machine: &Machine) -> bool {
+        machine.reachable_at > 0
+            && !machine.is_removed_from_scheduler
+            && self.join_defect(machine) != Some(Defect::NeverJoins)
+    }
+
+    pub(super) fn scheduler_node(&self, machine: &Machine) -> SchedulerNode {
         let is_held = machine.hold.is_some_and(|hold| hold.is_in_scheduler);
         let is_rejected = self.join_defect(machine) == Some(Defect::IsRejected);
         let rejection = is_rejected.then(|| "Low RealMemory".to_owned());
@@ -76,7 +83,7 @@ impl World {
         let is_down = is_starting || !machine.is_reachable(self.now);
         let is_kubernetes = self.setup.is_kubernetes();
         let label = is_kubernetes.then(|| ("pool".to_owned(), pool_name(machine.pool)));
-        SchedulerNode {
+        let mut seen = SchedulerNode {
             not_ready: rejection.clone().or_else(|| is_down.then(|| "Not responding".to_owned())),
             is_cordoned_automatically: rejection.is_some() && !is_held,
             liftable: found.filter(|_| !is_down),
@@ -97,7 +104,12 @@ impl World {
                 .map(|job| machine.work(job))
                 .collect(),
             ..SchedulerNode::default()
+        };
+        if self.setup.serves_models {
+            seen.shape = Some(NodeShape { resources: resources(GPUS, 2), ..NodeShape::default() });
+            seen.used = resources(seen.used_gpus(), seen.work.len());
         }
+        seen
     }
 }
 
@@ -105,13 +117,26 @@ impl Machine {
     pub(super) fn work(&self, job: Job) -> Work {
         let held = (0..GPUS).zip(job.gpus).filter(|(_, is_held)| *is_held);
         let names: Vec<_> = held.map(|(index, _)| GpuName::Id(self.gpu_uuid(index))).collect();
+        let gpus = u32::try_from(names.len()).unwrap_or(0);
+        let successor = || {
+            Arc::new(WaitingWork {
+                count: 1,
+                per_node: resources(gpus, 1),
+                ..WaitingWork::default()
+            })
+        };
         Work {
             id: format!("job {}_{}", self.number, job.number),
             cgroup: job.number.to_string(),
             attempt: "0".to_owned(),
             started_ms: job.since,
             can_restart: !job.number.is_multiple_of(5),
-            gpus: u32::try_from(names.len()).unwrap_or(0),
+            gpus,
+            is_movable: job.is_replica,
+            owner: job
+                .is_replica
+                .then(|| Owner { kind: "ReplicaSet".to_owned(), ..Owner::default() }),
+            successor: job.is_replica.then(successor),
             gpu_set: if job.is_mapped { GpuSet::These(names) } else { GpuSet::Unknown },
             ..Work::default()
         }
@@ -158,14 +183,11 @@ impl Scheduler for SharedWorld {
 
     async fn snapshot(&self) -> Result<Snapshot, SchedulerError> {
         self.call_scheduler(|world| {
-            let has_joined = |one: &&Machine| {
-                one.reachable_at > 0 && world.join_defect(one) != Some(Defect::NeverJoins)
-            };
-            let listed = world.machines.iter().filter(|one| !one.is_removed_from_scheduler);
-            let nodes = listed.filter(has_joined).map(|one| world.scheduler_node(one)).collect();
+            let listed = world.machines.iter().filter(|one| world.is_listed(one));
+            let nodes = listed.map(|one| world.scheduler_node(one)).collect();
             let waiting = (0..world.pools.len()).flat_map(|pool| world.waiting_work(pool));
             let ended = world.ended.iter().map(|one| one.listing(world)).collect();
-            Snapshot { nodes, waiting: waiting.collect(), ended, warning: None }
+            Snapshot { nodes, waiting: waiting.collect(), ended, ..Snapshot::default() }
         })
     }
 
@@ -191,6 +213,10 @@ impl Scheduler for SharedWorld {
         spared: &Spared,
     ) -> Result<(), SchedulerError> {
         let can_spare = self.ends_single_jobs();
+        self.call_scheduler(|world| {
+            let number = world.number_of(node).filter(|_| eviction == Eviction::Graceful);
+            number.into_iter().for_each(|number| world.move_replicas(number, spared));
+        })?;
         self.evict_some(node, |id| {
             eviction == Eviction::Everything && !(can_spare && spared.jobs.contains(id))
         })

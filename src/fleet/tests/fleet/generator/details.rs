@@ -137,6 +137,7 @@ fn inputs() -> DecisionInputs {
         scale_up_after_ms: Some(6),
         scale_down_after_ms: Some(8),
         demand: None,
+        floor: None,
     }
 }
 
