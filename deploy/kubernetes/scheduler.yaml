@@ -30,6 +30,9 @@ rules:
   # Mark a Pod as disrupted before it is deleted, and record the reason in an Event.
   - {apiGroups: [""], resources: [pods/status], verbs: [patch]}
   - {apiGroups: [""], resources: [events], verbs: [create]}
+  # Optional: where a replica with a volume can go. Without this, only an operator or a deadline evicts it.
+  - {apiGroups: [""], resources: [persistentvolumes], verbs: [list, watch]}
+  - {apiGroups: [storage.k8s.io], resources: [csinodes], verbs: [list, watch]}
   # Optional: the devices that Pods request through dynamic resource allocation.
   - {apiGroups: [resource.k8s.io], resources: [resourceclaims, resourceslices, deviceclasses], verbs: [list, watch]}
   # Optional: the sizes of gangs, and the jobs that have no Pods yet.

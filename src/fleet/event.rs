@@ -227,7 +227,7 @@ event_kinds! {
     NodeNotReady = "node-not-ready";
     /// A node became ready for jobs in its workload scheduler.
     NodeReady = "node-ready";
-    /// A node's switch path or NVLink domain changed.
+    /// A node's switch path or NVLink domain changed, or it got its region, zone or type from Kubernetes.
     NodeLocated = "node-located";
     /// An active health check started on a set of nodes.
     CheckStarted = "check-started";

@@ -124,7 +124,7 @@ fn kind_level(kind: &Kind) -> u32 {
         Kind::AcknowledgeProblem(_) | Kind::EndAcknowledgments(_) => 4,
         Kind::ChangeOperations(_) | Kind::WithdrawTermination(_) => 4,
         Kind::RecordAct(_) | Kind::RecordListings(_) | Kind::ConfirmNode(_) => 5,
-        Kind::RecordClaims(_) => 5,
+        Kind::RecordClaims(_) | Kind::RecordSchedulerLabels(_) => 5,
     }
 }
 

@@ -122,22 +122,31 @@ fn replica_note<'a>(
     expected: &[&'a Node],
     observe: Observe<'_>,
 ) -> (Option<String>, Vec<&'a Node>) {
-    let (mut count, mut others) = (0, expected.to_vec());
+    let (mut count, mut others, mut doubts) = (0, expected.to_vec(), Vec::new());
     others.retain(|node| {
         let Some(seen) = observe(node).filter(|seen| !seen.replicas.is_empty()) else {
             return true;
         };
         count += 1;
+        doubts.extend(
+            seen.replicas
+                .iter()
+                .filter_map(|(id, doubt)| Some(format!("{id} {}", doubt.as_ref()?))),
+        );
         seen.replicas.len() < seen.occupancy.jobs().len()
     });
     let limit = match rollout.spec.drain_deadline_ms {
         0 => String::new(),
         ms => format!(", or else {} after the drain starts", navarch_config::format_millis(ms)),
     };
-    let note = format!(
+    let mut note = format!(
         "the replicas on {} are evicted, each once another node has room for it{limit}",
         nodes(count)
     );
+    if let Some(first) = doubts.first() {
+        let count = navarch_util::counted(doubts.len(), "replica");
+        note += &format!("; the rollout will wait for {count} whose room is unknown: {first}");
+    }
     ((count > 0).then_some(note), others)
 }
 

@@ -29,16 +29,11 @@ impl Place<'_> {
         };
         let amount = |all: &Resources, name: &String| all.get(name).copied().unwrap_or(0);
         let used = |name| amount(&self.node.used, name).saturating_add(amount(&self.taken, name));
-        let allows = |one: &Requirement| match &*one.key {
-            "metadata.name" => one.allows(Some(&self.node.name)),
-            key => one.allows(self.node.labels.get(key).map(String::as_str)),
-        };
         work.per_node.iter().all(|(name, needed)| {
             amount(&shape.resources, name).saturating_sub(used(name)) >= *needed
         }) && work.spread.iter().all(|(group, most)| used(group) < *most)
             && shape.taints.iter().all(|taint| work.tolerations.iter().any(|one| one.covers(taint)))
-            && (work.node_selector.is_empty()
-                || work.node_selector.iter().any(|term| term.iter().all(allows)))
+            && self.node.matches(&work.node_selector)
     }
 }
 
@@ -93,7 +88,7 @@ impl<'a> Room<'a> {
     ///
     /// # Errors
     ///
-    /// Returns the ID of a Pod that has no other place. Nothing is moved then.
+    /// Returns the ID of a Pod that has no other place, or whose room is in [doubt](Work::doubt). Nothing is moved then.
     pub fn vacate(&mut self, node: &'a SchedulerNode) -> Result<(), &'a str> {
         let own = self.indexes.get(node.name.as_str()).copied();
         let mut leaving = own.map_or_default(|at| self.places[at].guests.clone());
@@ -139,6 +134,15 @@ impl<'a> Room<'a> {
 }
 
 impl SchedulerNode {
+    /// Returns whether the node matches a [selector](WaitingWork::node_selector).
+    pub(crate) fn matches(&self, selector: &[Vec<Requirement>]) -> bool {
+        let allows = |one: &Requirement| match &*one.key {
+            "metadata.name" => one.allows(Some(&self.name)),
+            key => one.allows(self.labels.get(key).map(String::as_str)),
+        };
+        selector.is_empty() || selector.iter().any(|term| term.iter().all(allows))
+    }
+
     /// Returns the number of whole GPUs that the node's work holds.
     pub fn used_gpus(&self) -> u32 {
         self.work.iter().map(|job| job.gpus).fold(0, u32::saturating_add)

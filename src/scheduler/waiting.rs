@@ -58,6 +58,11 @@ pub struct WaitingWork {
 }
 
 impl WaitingWork {
+    /// Limits the work to the nodes that also match one of these terms, if there are any.
+    pub(crate) fn require_any(&mut self, terms: &[Vec<Requirement>]) {
+        self.node_selector = both(&self.node_selector, terms);
+    }
+
     /// Returns what one job takes from a node: its resources, and a place in each of its groups.
     pub(crate) fn takes(&self) -> Resources {
         let mut all = self.per_node.clone();
@@ -129,6 +134,11 @@ pub enum Operator {
 }
 
 impl Requirement {
+    /// Returns the requirement that a label has exactly this value.
+    pub(crate) fn is(key: &str, value: &str) -> Self {
+        Self { key: key.to_owned(), operator: Operator::In, values: vec![value.to_owned()] }
+    }
+
     /// Returns whether a label with this value, or an absent label, meets the requirement.
     pub(crate) fn allows(&self, value: Option<&str>) -> bool {
         let is_listed = || value.is_some_and(|value| self.values.iter().any(|one| one == value));
@@ -192,6 +202,16 @@ impl Toleration {
                 _ => self.value == taint.value,
             }
     }
+}
+
+/// Returns the [selector](WaitingWork::node_selector) of the nodes that match both selectors.
+pub(crate) fn both(one: &[Vec<Requirement>], other: &[Vec<Requirement>]) -> Vec<Vec<Requirement>> {
+    if one.is_empty() || other.is_empty() {
+        return [one, other].concat();
+    }
+    one.iter()
+        .flat_map(|first| other.iter().map(move |second| [&first[..], second].concat()))
+        .collect()
 }
 
 /// Adds `more` to `sum`.

@@ -44,6 +44,8 @@ pub struct Work {
     pub can_use_spare: bool,
     /// What the Pod that replaces movable work will need, if that is known.
     pub successor: Option<Arc<WaitingWork>>,
+    /// Why no `successor` is known, in words that follow the ID, such as `has the local volume pv-1`.
+    pub doubt: Option<String>,
     /// Whether movable work has room on another node, or needs none. With a `successor`, only a
     /// [`Room`](crate::Room) can answer that.
     pub fits_elsewhere: bool,

@@ -4,7 +4,7 @@ use navarch_config::SecretRules;
 use navarch_host::Environment;
 use navarch_scaling::{
     Autoscalers,
-    metrics_source::{self, Heartbeats, MetricsSource, Prometheus, Sources},
+    metrics_source::{self, AutoscalerPass, Heartbeats, MetricsSource, Prometheus, Sources},
 };
 use navarch_store::{FleetStore, liveness::Liveness};
 use tokio_util::sync::CancellationToken;
@@ -22,10 +22,13 @@ pub(super) fn build(
     stop: &CancellationToken,
 ) -> Result<(Arc<Sources>, impl Future<Output = ()> + use<>), PluginError> {
     let heartbeats = Arc::new(Heartbeats::new(Arc::clone(liveness)));
-    let sampling =
-        follow(store.clone(), Arc::clone(&heartbeats), autoscalers.clone(), stop.clone());
     let rules = options.plugins.extra.secrets.clone();
-    Ok((sources(host, heartbeats, options.plugins.metrics()?, rules), sampling))
+    let sources = sources(host, Arc::clone(&heartbeats), options.plugins.metrics()?, rules);
+    let sampling = follow(store.clone(), heartbeats, Arc::clone(&sources), autoscalers.clone());
+    let stop = stop.clone();
+    Ok((sources, async move {
+        stop.run_until_cancelled(sampling).await;
+    }))
 }
 
 /// Returns the pool metrics sources: the built-in ones, followed by those of the embedding
@@ -43,23 +46,25 @@ fn sources(
     Arc::new(own.iter().fold(built_in, |all, source| all.with(Arc::clone(source))))
 }
 
-/// Samples pool utilization from the replicated heartbeat summaries while this replica is a
-/// follower. If it is then elected, a predictive autoscaler already has the last minutes of
-/// history.
+/// Samples pool utilization while this replica is a follower. If it is then elected, a predictive
+/// autoscaler already has the last minutes of history.
 async fn follow(
     store: FleetStore,
     heartbeats: Arc<Heartbeats>,
+    sources: Arc<Sources>,
     autoscalers: Autoscalers,
-    stop: CancellationToken,
 ) {
-    let follow = async {
-        loop {
-            let interval_ms = store.view().fleet.settings().autoscale_interval_ms;
-            store.clock().sleep(Duration::from_millis(interval_ms)).await;
-            if store.leadership_state().session().is_none() {
-                heartbeats.follow(&store.view().fleet, &autoscalers);
-            }
+    loop {
+        let interval_ms = store.view().fleet.settings().autoscale_interval_ms;
+        store.clock().sleep(Duration::from_millis(interval_ms)).await;
+        if store.leadership_state().session().is_none() {
+            let fleet = &store.view().fleet;
+            let specs = fleet.spec().map_or(&[][..], |spec| &spec.pools);
+            let pools: Vec<_> =
+                specs.iter().filter(|pool| autoscalers.needs(pool).history).collect();
+            let pass = AutoscalerPass { fleet, pools: &pools, now_ms: fleet.log_time_ms() };
+            heartbeats.follow(pass);
+            sources.follow(pass).await;
         }
-    };
-    stop.run_until_cancelled(follow).await;
+    }
 }

@@ -15,6 +15,10 @@ pub fn basic_node_info(node: &Node, last_seen: Option<LastSeen>) -> api::NodeInf
             .map(|(key, value)| (key.into(), value.into()))
             .collect(),
         coverage: node.coverage().collect(),
+        scheduler_labels: node
+            .scheduler_labels()
+            .map(|(key, value)| (key.into(), value.into()))
+            .collect(),
         spare: node.spare_since.is_some(),
         location: node.location(),
         cordoned_in_scheduler: scheduler.cordoned_by_others.to_string(),

@@ -28,7 +28,7 @@ pub(crate) async fn register_node(
     }
     require_unique(&call, &fleet, known, &request)?;
     add_instance_identity(&call, &fleet, known, &mut request)?;
-    add_instance_location(&fleet, known, &mut request);
+    add_location(&fleet, known, &mut request);
     if let Some(why) = terminated_machine::refusal(&fleet, &request, call.api.store.log_time_ms()) {
         return Err(Status::failed_precondition(why));
     }
@@ -133,11 +133,7 @@ fn add_instance_identity(
 
 /// Adds the instance's region and zone, which select the zone breaker, if the agent reports neither.
 /// A node that is stored without them is not changed, so that it does not leave an open breaker.
-fn add_instance_location(
-    fleet: &FleetState,
-    known: Option<&Node>,
-    request: &mut RegisterNodeRequest,
-) {
+fn add_location(fleet: &FleetState, known: Option<&Node>, request: &mut RegisterNodeRequest) {
     let instance = match known.filter(|node| !node.is_gone()) {
         Some(node) if node.region.is_empty() && node.zone.is_empty() => None,
         Some(node) => fleet.instance_of(node),
@@ -150,6 +146,18 @@ fn add_instance_location(
         && request.zone.is_empty()
     {
         (request.region, request.zone) = (instance.region.to_string(), instance.zone.to_string());
+    }
+    keep_labeled_location(known, request);
+}
+
+/// Keeps the region, zone and type that a node has from Kubernetes, unless its agent now reports its own.
+fn keep_labeled_location(known: Option<&Node>, request: &mut RegisterNodeRequest) {
+    let Some(node) = known.filter(|node| !node.is_gone()) else { return };
+    let stated = [&mut request.region, &mut request.zone, &mut request.instance_type];
+    for (stated, stored) in stated.into_iter().zip(node.region_zone_and_type()) {
+        if stated.is_empty() && node.scheduler_labels().any(|(_, value)| value == stored) {
+            stored.clone_into(stated);
+        }
     }
 }
 
@@ -246,7 +254,7 @@ mod tests {
                 zone: zone.to_owned(),
                 ..Default::default()
             };
-            add_instance_location(&fleet, None, &mut request);
+            add_location(&fleet, None, &mut request);
             assert_eq!((&*request.region, &*request.zone), (expected, zone), "{node}");
         }
     }

@@ -28,7 +28,7 @@ pub(crate) async fn get_occupancy(
         let jobs: Vec<_> = seen.occupancy.jobs().iter().take(MAX_JOBS).cloned().collect();
         let ids = jobs.iter().map(|job| &job.id);
         NodeOccupancy {
-            replica_ids: ids.filter(|id| seen.replicas.contains(id)).cloned().collect(),
+            replica_ids: ids.filter(|id| seen.replicas.contains_key(*id)).cloned().collect(),
             node_id: node.id.to_string(),
             state: seen.occupancy.name().to_owned(),
             overdue: node.is_overdue(&seen, now),

@@ -137,6 +137,9 @@ fn has_words(node: &Node, square: Square, words: &[&str]) -> bool {
     words.iter().all(|word| {
         if word.contains('=') {
             labels.iter().any(|label| label == word)
+                || node
+                    .scheduler_labels()
+                    .any(|(key, value)| format!("{key}={value}").eq_ignore_ascii_case(word))
         } else {
             text.contains(word) || is_id(word)
         }

@@ -70,6 +70,9 @@ impl Record for NodeInfo {
             ("Revision", self.revision.to_string().into()),
             ("GPUs", self.gpus.len().to_string().into()),
         ]);
+        if !self.scheduler_labels.is_empty() {
+            pairs.push(("Kubernetes labels", labels(&self.scheduler_labels).into()));
+        }
         let location = self.location.clone().unwrap_or_default();
         for (label, value, source) in [
             ("Location", location.path, location.path_source),

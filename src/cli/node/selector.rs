@@ -94,13 +94,12 @@ impl Selectors {
             return Ok(());
         }
         let nodes = list::nodes(ListNodesRequest::default(), invocation).await?;
-        let labels =
-            || nodes.iter().filter_map(|node| node.metadata.as_ref()).map(|one| &one.labels);
-        let keys: BTreeSet<_> = labels().flat_map(|labels| labels.keys().cloned()).collect();
+        let labels = || nodes.iter().flat_map(labels_of);
+        let keys: BTreeSet<_> = labels().map(|(key, _)| key.clone()).collect();
         for Requirement { key, values, .. } in required {
             warn_unless_known("no node has the label", key, &keys);
             let known: BTreeSet<_> =
-                labels().filter_map(|labels| labels.get(key).cloned()).collect();
+                labels().filter(|(name, _)| *name == key).map(|(_, value)| value.clone()).collect();
             if let Some(value) =
                 values.first().filter(|_| keys.contains(key) && values.is_disjoint(&known))
             {
@@ -125,9 +124,8 @@ impl Selectors {
     }
 
     fn unknown_exclusion(&self, nodes: &[NodeInfo]) -> Option<String> {
-        let metadata = nodes.iter().filter_map(|node| node.metadata.as_ref());
         let keys: BTreeSet<_> =
-            metadata.flat_map(|one| one.labels.keys()).map(String::as_str).collect();
+            nodes.iter().flat_map(labels_of).map(|(key, _)| key.as_str()).collect();
         let mut all = self.labels.iter().flat_map(|selector| &selector.requirements);
         let key = &all.find(|one| one.is_negated && !keys.contains(one.key.as_str()))?.key;
         let hint = suggestion(key, keys);
@@ -138,6 +136,11 @@ impl Selectors {
             )
         })
     }
+}
+
+/// Returns the labels of a node's agent, and then those from Kubernetes.
+fn labels_of(node: &NodeInfo) -> impl Iterator<Item = (&String, &String)> {
+    node.metadata.iter().flat_map(|one| &one.labels).chain(&node.scheduler_labels)
 }
 
 impl Selector {
@@ -158,7 +161,8 @@ impl Selector {
     }
 
     fn matches(&self, node: &NodeInfo) -> bool {
-        let label = |key: &str| node.metadata.as_ref()?.labels.get(key);
+        let label =
+            |key: &str| labels_of(node).find(|(name, _)| *name == key).map(|(_, value)| value);
         let holds = |one: &Requirement| {
             let is_accepted = |value: &String| one.values.is_empty() || one.values.contains(value);
             label(&one.key).is_some_and(is_accepted) != one.is_negated

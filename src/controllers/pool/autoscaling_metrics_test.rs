@@ -11,7 +11,7 @@ use navarch_proto::fleet::{
 };
 use navarch_scaling::{
     Autoscalers, Needs, Sample,
-    metrics_source::{Heartbeats, MetricsQuery, MetricsSource},
+    metrics_source::{AutoscalerPass, Heartbeats, MetricsQuery, MetricsSource},
 };
 
 use super::{autoscaler::Autoscaler, missing_metrics::MissingMetrics};
@@ -155,7 +155,9 @@ async fn follower_builds_utilization_history_from_replicated_heartbeat_batches()
     for percent in [50.0, 60.0, 70.0] {
         world.heartbeat("m-i1", percent);
         world.reconcile(&mut Digest::new(Arc::clone(&world.liveness)));
-        follower.follow(&world.fleet(), &Autoscalers::default());
+        let fleet = &world.fleet();
+        let pools = &[fleet.pool_spec("a").unwrap()];
+        follower.follow(AutoscalerPass { fleet, pools, now_ms: fleet.log_time_ms() });
         world.advance(30).await;
     }
     let (utilization, history) = query_metrics(&follower, &world.fleet(), world.now_ms());

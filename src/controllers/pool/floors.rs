@@ -46,7 +46,8 @@ impl Subject<'_> {
             .filter(|(node, one)| one.cause == navarch_fleet::Cause::Planned && is_own(node));
         if let Some(replica) = rolled.find_map(|(node, _)| scheduler.lacks_room(fleet, node)) {
             let mut machines = fleet.instances_in_pool(&spec.name).filter(|one| one.is_live());
-            let may_grow = (view.size, view.booting) == (view.target, 0)
+            let may_grow = replica.doubt.is_none()
+                && (view.size, view.booting) == (view.target, 0)
                 && view.target < wanted.limits.max
                 && !machines.any(|one| scheduler.availability(fleet, one).is_some());
             return Some(floor(

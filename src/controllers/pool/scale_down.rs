@@ -180,7 +180,7 @@ fn why_crowded(fleet: &FleetState, vacancies: &Vacancies<'_>, one: &Instance) ->
     let (pod, id) = (vacancies.crowded.get(node.id.as_str())?, &node.id);
     let terminate = shell_command("instance terminate", one.id.as_str());
     Some(format!(
-        "{pod} has no room but on node {id}; lower the number of replicas, or run `{terminate}`"
+        "{pod} has no known room but on node {id}; lower the number of replicas, or run `{terminate}`"
     ))
 }
 

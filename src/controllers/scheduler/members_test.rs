@@ -6,7 +6,10 @@ use navarch_analysis::{dispute, selection_gap};
 use navarch_fleet::Mode;
 use navarch_proto::{
     api::NodeStatus,
-    fleet::{CancelOperation, ExternalPool, NotifierSpec, PoolSpec, SlurmSpec, proposal::Kind},
+    fleet::{
+        CancelOperation, ExternalPool, ForgetNode, NotifierSpec, PoolSpec, SlurmSpec,
+        proposal::Kind,
+    },
 };
 use navarch_scaling::Autoscalers;
 
@@ -245,4 +248,18 @@ async fn scheduler_outage_holds_no_scale_down_of_an_external_pool() {
         crate::pool::scale_down::ScaleDown::new(Arc::clone(&world.liveness), schedulers.clone());
     world.reconcile(&mut scale_down);
     assert_eq!(&*world.fleet().pool("racks").unwrap().scale_down_held, "");
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn forgotten_node_loses_its_cordon_in_the_scheduler() {
+    let mut racks = Racks::new("cordon").await;
+    racks.fail("n0").await;
+    assert!(racks.slurm.take_calls()[0].starts_with("hold n0"));
+    racks.fleet.silent.insert("n0".to_owned());
+    racks.fleet.world.accept(Kind::ForgetNode(ForgetNode { node_id: "n0".to_owned() }));
+    for _ in 0..4 {
+        racks.poll().await;
+    }
+    let calls = racks.slurm.take_calls();
+    assert!(calls.iter().any(|call| call == "release n0"), "{calls:?}");
 }

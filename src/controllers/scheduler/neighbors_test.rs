@@ -113,6 +113,19 @@ async fn unknown_taint_does_not_delay_the_end_of_a_repair() {
 }
 
 #[tokio::test(flavor = "current_thread")]
+async fn unknown_taint_uses_no_place_of_a_rollout() {
+    let mut cluster = Cluster::running(Vec::new()).await;
+    cluster.calls_within(10, "").await;
+    cluster.scheduler.change("n1", |node| node.untolerated_taints = vec!["team".to_owned()]);
+    cluster.calls_within(120, "").await;
+    assert!(cluster.fleet.world.fleet().node(NODE).unwrap().unusable().is_some());
+    let mut request = crate::rollout::rollouts_test::request("reboot", 1);
+    (request.pool, request.node_ids) = (String::new(), vec!["m-i2".to_owned()]);
+    cluster.fleet.start(request).await.unwrap();
+    assert!(!cluster.calls_within(60, "hold n2").await.is_empty());
+}
+
+#[tokio::test(flavor = "current_thread")]
 async fn faulty_node_is_cordoned_although_no_work_can_be_read() {
     let mut cluster = Cluster::running(Vec::new()).await;
     cluster.scheduler.hide_work();

@@ -124,6 +124,7 @@ impl SchedulerView {
                 is_joining: !is_busy && known.is_some_and(|known| known.is_joining),
                 ..NotReady::default()
             };
+            not_ready.is_set_aside = !is_fault && !not_ready.is_joining && fleet.records_machines();
             let is_reserved = self.node(id).is_some_and(|seen| seen.maintenance.is_some());
             if is_reserved || is_outage_expected(fleet, node) {
                 if known.is_none() {

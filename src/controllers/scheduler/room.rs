@@ -69,6 +69,7 @@ impl SchedulerView {
             return;
         }
         leaving.sort_by_key(|(node, _)| needs_room(fleet, node));
+        let assessed = leaving.iter().map(|(node, _)| node.id.to_string()).collect();
         let (mut room, mut placed, mut largest) = (self.room(fleet), HashSet::new(), 0);
         let waiting = self.snapshot.waiting.iter().filter(|work| work.not_for_machines.is_none());
         waiting.for_each(|work| room.reserve(work));
@@ -82,7 +83,7 @@ impl SchedulerView {
                 largest = largest.max(if evicts_now { job.gpus } else { 0 });
             }
         }
-        self.largest_leaving = largest;
+        (self.largest_leaving, self.room_assessed) = (largest, assessed);
         for job in self.snapshot.nodes.iter_mut().flat_map(|seen| &mut seen.work) {
             job.fits_elsewhere |= placed.contains(&job.id);
         }
@@ -93,12 +94,22 @@ impl SchedulerView {
         let seen = self
             .node(node.id.as_str())
             .filter(|seen| is_leaving(node, seen) && needs_room(fleet, node))?;
+        // The drain may have begun after this poll.
+        self.room_assessed.get(node.id.as_str())?;
         seen.work.iter().find(|job| job.needs_place() && !job.fits_elsewhere)
     }
 
     /// Says that a replica has no room, unless a machine of its pool is about to offer some.
     pub(super) fn room_obstacle(&self, fleet: &FleetState, node: &Node) -> Option<String> {
         let replica = self.lacks_room(fleet, node)?;
+        if let Some(doubt) = &replica.doubt {
+            // `navarch drain` would put the node into maintenance, which a rollout skips.
+            let (id, name) = (&replica.id, replica.handle.replacen('/', " ", 1));
+            return Some(format!(
+                "{id} may not start on another node, because it {doubt}; to evict it anyway, run \
+                 `kubectl delete pod -n {name}`"
+            ));
+        }
         let mut machines = node.pool.iter().flat_map(|pool| fleet.instances_in_pool(pool.as_str()));
         let is_coming = machines.any(|one| {
             one.is_live() && self.availability(fleet, one) == Some(Availability::Starting)

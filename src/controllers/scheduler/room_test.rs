@@ -84,7 +84,7 @@ async fn only_an_operator_removes_a_machine_whose_replica_has_no_room() {
     cluster.fleet.configure(|spec| spec.pools[0].max_nodes = 4);
     assert_eq!(cluster.calls_within(60, "evict").await, NO_CALLS);
     let held = cluster.fleet.world.fleet().pool("a").unwrap().scale_down_held.clone();
-    assert!(held.starts_with("Pod n1 has no room"), "{held}");
+    assert!(held.starts_with("Pod n1 has no known room"), "{held}");
     cluster.fleet.scale(3);
     assert_eq!(cluster.calls_within(60, "evict").await.len(), 2);
 }
@@ -127,4 +127,25 @@ async fn rollout_in_a_pool_with_a_strategy_launches_one_machine_for_room() {
     cluster.fleet.start(request("reboot", 1)).await.unwrap();
     assert_eq!(cluster.calls_within(300, "evict").await, NO_CALLS);
     assert_eq!(cluster.target(), 6);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn replica_whose_room_is_unknown_stays_and_gets_no_machine() {
+    let mut cluster = Cluster::serving([1; 5], with(reactive())).await;
+    cluster.scheduler.change("n1", |node| {
+        (node.work[0].successor, node.work[0].doubt) = (None, Some("has a rule".to_owned()));
+    });
+    cluster.calls_within(10, "").await;
+    cluster.fleet.start(request("reboot", 1)).await.unwrap();
+    assert_eq!(cluster.calls_within(300, "evict").await, NO_CALLS);
+    assert!(cluster.waits().contains("because it has a rule; to evict"), "{}", cluster.waits());
+    assert_eq!(cluster.target(), 5);
+}
+
+#[tokio::test(flavor = "current_thread")]
+async fn rollout_whose_replica_has_room_launches_no_machine() {
+    let mut cluster = Cluster::serving([1; 5], with(reactive())).await;
+    cluster.fleet.start(request("reboot", 1)).await.unwrap();
+    assert_eq!(cluster.calls_within(60, "evict").await, ["evict Pod n1"]);
+    assert_eq!(cluster.target(), 5);
 }

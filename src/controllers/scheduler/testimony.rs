@@ -98,7 +98,11 @@ fn of_listed(
             .or(returned)
             .or_else(|| evicted.refusal.clone())
             .or_else(|| view.room_obstacle(fleet, node)),
-        replicas: work.iter().filter(|job| job.is_movable).map(|job| job.id.clone()).collect(),
+        replicas: work
+            .iter()
+            .filter(|job| job.is_movable)
+            .map(|job| (job.id.clone(), job.doubt.clone()))
+            .collect(),
         ..Testimony::new(occupancy, LogTime::from_ms(view.at_ms))
     }
 }

@@ -100,6 +100,8 @@ pub(crate) struct SchedulerView {
     pub(super) occupied: BTreeSet<String>,
     /// The GPUs of the largest replica that has room, and is about to be evicted.
     pub(super) largest_leaving: u32,
+    /// The IDs of the draining nodes for whose replicas this poll has looked for room.
+    pub(super) room_assessed: BTreeSet<String>,
     /// The job demand of each pool that autoscales on scheduler demand, by pool name.
     pub(crate) demands: BTreeMap<String, PoolDemand>,
 }

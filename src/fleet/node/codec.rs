@@ -34,10 +34,7 @@ fn to_administrative(state: SchedulingState) -> (fleet::Administrative, Drain) {
 
 pub(crate) fn to_record(node: &Node) -> NodeRecord {
     let (scheduling_state, drain) = to_administrative(node.scheduling_state);
-    let loss = match &node.liveness {
-        Liveness::Lost(loss) => Some(loss),
-        Liveness::Beating => None,
-    };
+    let loss = if let Liveness::Lost(loss) = &node.liveness { Some(loss) } else { None };
     NodeRecord {
         node_id: node.id.to_string(),
         number: node.number.0,
@@ -66,6 +63,7 @@ pub(crate) fn to_record(node: &Node) -> NodeRecord {
         awaits_preflight: node.awaits_preflight,
         machine_facts: node.machine_facts.to_string(),
         coverage: node.coverage.to_string(),
+        scheduler_labels: node.scheduler_labels.to_string(),
         spare_before_drain: node.spare_before_drain,
         joined_scheduler: node.joined_scheduler,
         spare_since_ms: ms_or_zero(node.spare_since),
@@ -130,6 +128,7 @@ pub(crate) fn from_record(
         awaits_preflight: record.awaits_preflight,
         machine_facts: texts.share(&record.machine_facts),
         coverage: texts.share(&record.coverage),
+        scheduler_labels: stored(&record.scheduler_labels, ANY_LENGTH),
         spare_before_drain: record.spare_before_drain,
         joined_scheduler: record.joined_scheduler,
         spare_since: LogTime::optional(record.spare_since_ms),

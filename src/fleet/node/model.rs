@@ -91,6 +91,8 @@ pub struct Node {
     pub(crate) machine_facts: Arc<str>,
     /// The sources that the agent can read. See [`Node::coverage`].
     pub(crate) coverage: Arc<str>,
+    /// The node's labels in Kubernetes, as lines of `KEY=VALUE`. Needs feature level 5.
+    pub(crate) scheduler_labels: Arc<str>,
     /// The time at which the node was cordoned as a spare. Any other scheduling change clears this.
     pub spare_since: Option<LogTime>,
     /// Whether the node was a spare when its last drain or cordon began.
@@ -198,13 +200,28 @@ impl Node {
         self.metadata().boot_id
     }
 
-    /// Returns whether the node has all of these labels.
+    /// Returns the node's region, zone and instance type.
+    #[doc(hidden)]
+    pub fn region_zone_and_type(&self) -> [&str; 3] {
+        [&self.region, &self.zone, &self.instance_type]
+    }
+
+    /// Returns the node's labels in Kubernetes, sorted by key.
+    #[doc(hidden)]
+    pub fn scheduler_labels(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.scheduler_labels.lines().filter_map(|line| line.split_once('='))
+    }
+
+    /// Returns whether the node has all of these labels, from its agent or else from Kubernetes.
     pub fn has_labels<'a>(
         &self,
         wanted: impl IntoIterator<Item = (&'a String, &'a String)>,
     ) -> bool {
         let labels = self.metadata().labels;
-        wanted.into_iter().all(|(key, value)| labels.get(key) == Some(value))
+        wanted.into_iter().all(|(key, value)| match labels.get(key) {
+            Some(own) => own == value,
+            None => self.scheduler_labels().any(|label| label == (key, value)),
+        })
     }
 
     /// Decodes the node's metadata, which is faster than decoding its whole inventory.

@@ -23,7 +23,8 @@ use crate::{
     machine::apply::{acts, confirmation, listings},
     node::apply::{
         acknowledge_command, clear_lost, declare_lost, expire_commands, forget_node,
-        hand_out_commands, mark_delivered, queue_command, record_digest, register_node,
+        hand_out_commands, mark_delivered, queue_command, record_digest, record_scheduler_labels,
+        register_node,
     },
     operation::apply::{
         accept_drain, finish_drain, holds, lifecycle, plans, refuse_drain, requests, stale_drains,
@@ -112,6 +113,9 @@ pub(crate) fn dispatch(
         Kind::RecordJobResults(proposal) => record_job_results::apply(&proposal, state, context),
         Kind::RecordJobs(proposal) => jobs::apply(&proposal, state, context),
         Kind::RecordClaims(proposal) => Ok(record_claims::apply(&proposal, state, context)),
+        Kind::RecordSchedulerLabels(one) => {
+            Ok(record_scheduler_labels::apply(&one, state, context))
+        }
         Kind::ReopenDrain(proposal) => stale_drains::apply(&proposal, state, context),
         Kind::RecordEvidence(report) => incident::apply::evidence::record(report, state),
         Kind::AnnotateIncident(one) => incident::apply::proposals::annotate(one, state, context),

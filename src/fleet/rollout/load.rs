@@ -177,7 +177,8 @@ impl FleetState {
         let silent = silent.filter(|node| node.spare_since.is_none());
         // A broken node may have become a spare, so spares count if the scheduler cannot use them.
         let unusable = self.nodes.inactive_or_withheld();
-        let unusable = unusable.filter(|node| counts_unusable && node.unusable().is_some());
+        let unusable = unusable
+            .filter(|node| counts_unusable && node.unusable().is_some_and(|one| !one.is_set_aside));
         for node in silent.chain(unusable) {
             if !node.is_gone()
                 && !node.is_out_of_service()

@@ -1,7 +1,6 @@
 use std::sync::Arc;
 
 use async_trait::async_trait;
-use navarch_fleet::FleetState;
 use navarch_host::Mutex;
 use navarch_proto::fleet::PoolSpec;
 use navarch_store::liveness::Liveness;
@@ -10,7 +9,7 @@ use super::{
     AutoscalerPass, MetricValue, MetricsQuery, MetricsSource, PoolMetricValues, TimedValue,
     histories::Histories, means::UtilizationMeans,
 };
-use crate::{Autoscalers, Sample};
+use crate::{Needs, Sample};
 
 /// A metrics source for the mean GPU utilization of a pool's in-service nodes.
 ///
@@ -31,18 +30,18 @@ impl Heartbeats {
         Self { liveness, histories: Histories::default(), means: Mutex::default() }
     }
 
-    /// Keeps a follower's GPU utilization history current, for pools whose autoscaler needs it.
+    /// Keeps a follower's GPU utilization history current.
     /// Samples come from the heartbeats in the Raft log, because a follower's in-memory heartbeats
     /// are stale.
-    pub fn follow(&self, fleet: &FleetState, autoscalers: &Autoscalers) {
-        let now_ms = fleet.log_time_ms();
-        let specs = fleet.spec().map_or(&[][..], |spec| &spec.pools);
-        let pools: Vec<_> = specs.iter().filter(|pool| autoscalers.needs(pool).history).collect();
-        let means = UtilizationMeans::of(AutoscalerPass { fleet, pools: &pools, now_ms }, None);
-        for pool in &pools {
+    pub fn follow(&self, pass: AutoscalerPass<'_>) {
+        let AutoscalerPass { fleet, pools, now_ms } = pass;
+        let means = UtilizationMeans::of(pass, None);
+        for pool in pools {
             if let Some(reading) = means.get(pool) {
-                let query = MetricsQuery { fleet, pool, needs: autoscalers.needs(pool), now_ms };
-                self.history(query, reading);
+                self.history(
+                    MetricsQuery { fleet, pool, needs: Needs::default(), now_ms },
+                    reading,
+                );
             }
         }
     }

@@ -5,7 +5,7 @@ use super::{MetricValue, MetricsQuery, MetricsSource, PoolMetricValues, historie
 use crate::Sample;
 
 /// A metrics source for values reported through `ReportPoolMetrics`. The latest values are
-/// replicated and survive a failover, but the sample history restarts on a new leader.
+/// replicated, and every replica samples them.
 #[derive(Debug, Default)]
 pub struct Pushed {
     histories: Histories,

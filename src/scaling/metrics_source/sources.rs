@@ -13,6 +13,8 @@ use crate::{Needs, Origins, Sample};
 
 /// The timeout for one source's query about one pool.
 const SOURCE_LIMIT: Duration = Duration::from_secs(2);
+/// The sources that followers query. Heartbeats have their own way, and plugins run only on the leader.
+const FOLLOWED: [&str; 2] = ["pushed", "prometheus"];
 /// The maximum length of one source's missing-data reason, in bytes.
 const MAX_REASON_BYTES: usize = 200;
 
@@ -77,6 +79,20 @@ impl Sources {
                 );
             }
         }
+    }
+
+    /// Has the built-in sources of pushed values and of Prometheus sample the pools' utilization on a follower,
+    /// so that they have its history if that replica is elected.
+    #[doc(hidden)]
+    pub async fn follow(&self, AutoscalerPass { fleet, pools, now_ms }: AutoscalerPass<'_>) {
+        let needs = Needs { utilization: true, history: true, ..Needs::default() };
+        let mut samples = Vec::new();
+        for (name, source) in self.sources.iter().filter(|(name, _)| FOLLOWED.contains(&&**name)) {
+            let users = pools.iter().filter(|pool| self.order(pool).contains(&&**name));
+            let queries = users.map(|pool| MetricsQuery { fleet, pool, needs, now_ms });
+            samples.extend(queries.map(|query| self.query_source(&**source, query)));
+        }
+        futures::future::join_all(samples).await;
     }
 
     /// Returns a pool's metrics. Each source is queried only for the metrics that earlier sources

@@ -214,3 +214,14 @@ fn panicking_metrics_source_yields_no_data_and_other_sources_still_run() {
     assert_eq!(found.queue_depth, Some(7));
     assert_eq!(found.origins.pending_jobs, "x-breaks: the metrics source panicked, no luck");
 }
+
+#[tokio::test(flavor = "current_thread")]
+async fn follower_samples_only_the_built_in_sources_that_a_pool_uses() {
+    let fixture = Fixture::new();
+    let stubs = ["pushed", "prometheus", "x-own"]
+        .map(|name| fixture.stub(name, PoolMetricValues::default()));
+    let pools = [&pool(&[]), &pool(&["prometheus", "x-own"])];
+    let pass = AutoscalerPass { fleet: &FleetState::default(), pools: &pools, now_ms: NOW_MS };
+    fixture.sources(&stubs.each_ref()).follow(pass).await;
+    assert_eq!(stubs.map(|stub| stub.queries.lock().unwrap().len()), [1, 2, 0]);
+}

@@ -342,6 +342,15 @@ impl<'a> Devices<'a> {
         Some(all)
     }
 
+    /// Returns whether a claim of the Pod chooses among the devices of a class.
+    pub(super) fn is_selective(&self, pod: &Pod) -> bool {
+        let names = pod.claim_names().flatten();
+        let claims = names.filter_map(|name| self.claims.get(&(&*pod.metadata.namespace, name)));
+        let requests = claims.flat_map(|claim| &claim.spec.devices.requests);
+        let mut all = requests.flat_map(|one| one.exactly.iter().chain(&one.first_available));
+        all.any(|one| !one.selectors.is_empty())
+    }
+
     fn describe(&self, result: &'a AllocationResult) -> Allocated<'a> {
         let AllocationResult { driver, pool, device, admin_access } = result;
         // A driver may stop publishing a GPU that has failed.

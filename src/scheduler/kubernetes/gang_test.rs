@@ -7,6 +7,7 @@ use super::{
     queued::Queued,
     snapshot::build,
     snapshot_test::{node, pending, read},
+    volumes::Storage,
 };
 use crate::{Demand, demands, fit_test::pool};
 
@@ -26,7 +27,8 @@ fn members((field, key): (&str, &str), count: usize, message: &str) -> Vec<Value
 }
 
 fn demand(pods: &[Value], queued: &Queued) -> Demand {
-    let snapshot = build(&read(&[node("True", json!({}))]), &read(pods), queued, None, 0);
+    let snapshot =
+        build(&read(&[node("True", json!({}))]), &read(pods), &Storage::default(), queued, None, 0);
     demands(&snapshot, &[pool(None)]).remove(0)
 }
 
@@ -147,7 +149,9 @@ fn fuzz_gangs_and_queued_jobs_need_at_most_one_machine_for_each_pod() {
             workloads: vec![Arc::new(workload)],
             groups: vec![Arc::new(group)],
         };
-        let found = demands(&build(&[], &pods, &queued, None, 0), &[pool(None)]).remove(0);
+        let found =
+            demands(&build(&[], &pods, &Storage::default(), &queued, None, 0), &[pool(None)])
+                .remove(0);
         assert!(found.nodes as usize <= pods.len());
         Some(found)
     };
@@ -164,7 +168,7 @@ fn pod_in_a_group_of_the_default_scheduler_may_be_part_of_a_gang() {
     for (field, expected) in [("schedulingGroup", true), ("workloadRef", true), ("other", false)] {
         let mut pod = pending("Job", "Unschedulable", "");
         pod["spec"][field] = json!({ "podGroupName": "llm" });
-        let snapshot = build(&[], &read(&[pod]), &Queued::default(), None, 0);
+        let snapshot = build(&[], &read(&[pod]), &Storage::default(), &Queued::default(), None, 0);
         assert_eq!(snapshot.waiting[0].gang.is_some(), expected, "{field}");
     }
 }

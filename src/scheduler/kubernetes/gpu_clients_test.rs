@@ -2,7 +2,7 @@ use std::sync::Arc;
 
 use serde_json::{Value, json};
 
-use super::{gpu_clients::changed_labels, snapshot};
+use super::{gpu_clients::changed_labels, snapshot, volumes::Storage};
 use crate::SchedulerNode;
 
 const LABEL: &str = "nvidia.com/gpu.deploy.device-plugin";
@@ -12,7 +12,16 @@ fn describe(status: &Value, pods: Vec<Value>) -> SchedulerNode {
     let nodes = [Arc::new(serde_json::from_value(node).unwrap())];
     let pods: Vec<_> =
         pods.into_iter().map(|pod| Arc::new(serde_json::from_value(pod).unwrap())).collect();
-    snapshot::build(&nodes, &pods, &super::queued::Queued::default(), None, 600_000).nodes.remove(0)
+    snapshot::build(
+        &nodes,
+        &pods,
+        &Storage::default(),
+        &super::queued::Queued::default(),
+        None,
+        600_000,
+    )
+    .nodes
+    .remove(0)
 }
 
 fn pod(kind: &str, owner: &str, container: &str) -> Value {

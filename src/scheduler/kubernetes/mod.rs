@@ -11,7 +11,7 @@
 //! | `node` | a node's machine IDs and cordon state |
 //! | `pod` | which Pods count as work, and which can be rescheduled |
 //! | `pod_gpus` | which GPUs a Pod holds |
-//! | `successors`, `spread` | what a replica needs from another node |
+//! | `successors`, `spread`, `neighbors`, `volumes` | what a replica needs from another node |
 //! | `waiting`, `gang`, `devices`, `quantity` | what pending Pods need |
 //! | `queued` | jobs that have no Pods yet |
 //! | `hold`, `evict`, `health`, `events` | updates to nodes and Pods |
@@ -70,6 +70,7 @@ mod kubeconfig_test;
 #[cfg(test)]
 mod mock_server;
 mod names;
+mod neighbors;
 mod node;
 mod options;
 mod owners;
@@ -91,9 +92,12 @@ mod snapshot;
 mod snapshot_test;
 mod spread;
 mod successors;
+#[cfg(test)]
+mod successors_test;
 mod taints;
 mod topology;
 mod transport;
+mod volumes;
 mod waiting;
 mod watch;
 
@@ -125,7 +129,7 @@ use self::{
 };
 pub use self::{
     options::KubernetesOptions,
-    topology::{labeled_location, needs_labels, topology_labels},
+    topology::{description, labeled_location, needs_labels, topology_labels},
 };
 use crate::{
     Ending, Eviction, FinishedWork, NodeEvent, OwnerRequest, Scheduler, SchedulerError,
@@ -240,7 +244,7 @@ impl Scheduler for Kubernetes {
     async fn snapshot(&self) -> Result<Snapshot, SchedulerError> {
         let connection = self.connection()?;
         let objects = self.record(connection.reader.read(&connection.api).await)?;
-        let Objects { nodes, pods, claims, slices, classes, queued } = objects;
+        let Objects { nodes, pods, storage, claims, slices, classes, queued } = objects;
         let devices = match (&claims, &slices, &classes) {
             (Some(claims), Some(slices), Some(classes)) => {
                 Some(Devices::new(claims, slices, classes))
@@ -248,7 +252,8 @@ impl Scheduler for Kubernetes {
             _ => None,
         };
         let now_ms = self.options.clock.wall_ms();
-        let mut snapshot = snapshot::build(&nodes, &pods, &queued, devices.as_ref(), now_ms);
+        let mut snapshot =
+            snapshot::build(&nodes, &pods, &storage, &queued, devices.as_ref(), now_ms);
         self.returns.mark(&mut snapshot);
         self.tolerated.mark(&mut snapshot.nodes, &pods);
         let taint = taints::own_key(self.options.uses_status_taint, &pods);

@@ -49,3 +49,10 @@ pub(super) fn may_be_gpu(resource: &str) -> bool {
     let parts = ["gpu", "nvidia.com/", "amd.com/", "cuda"];
     parts.iter().any(|part| resource.contains(part)) && !is_network_device(resource)
 }
+
+/// The labels with a node's host name, location and type. Source: "Well-Known Labels, Annotations and Taints",
+/// Kubernetes documentation.
+pub(super) const HOST: &str = "kubernetes.io/hostname";
+pub(super) const REGION: &str = "topology.kubernetes.io/region";
+pub(super) const ZONE: &str = "topology.kubernetes.io/zone";
+pub(super) const INSTANCE_TYPE: &str = "node.kubernetes.io/instance-type";

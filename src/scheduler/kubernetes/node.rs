@@ -8,7 +8,7 @@ use super::{
     devices::{DEVICES_OF, Devices, PublishedGpus},
     gpu_clients,
     health::{HEALTHY, NEEDS_REPLACEMENT, OwnCondition, UNHEALTHY},
-    names::{GPUS, OPT_OUTS, OUT_OF_SERVICE, OWN_TAINTS, SET_BY_US, is_network_device},
+    names::{GPUS, HOST, OPT_OUTS, OUT_OF_SERVICE, OWN_TAINTS, SET_BY_US, is_network_device},
     owners,
     pod::{is_extended, milliseconds},
     quantity, topology,
@@ -22,7 +22,6 @@ use crate::{
 
 /// The label that holds the instance ID, for clusters whose nodes have no provider ID.
 const INSTANCE: &str = "navarch.dev/instance";
-const HOST: &str = "kubernetes.io/hostname";
 
 const UNSCHEDULABLE: &str = "node.kubernetes.io/unschedulable";
 

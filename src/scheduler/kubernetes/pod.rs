@@ -7,10 +7,10 @@ use super::{
     gang::GangKeys,
     names::{GPUS, OWN_TAINTS, our_taint},
     quantity, slurm_workers,
-    spread::{AntiAffinity, Rule},
+    spread::{self, PodAffinity},
 };
 use crate::{
-    Requirement, Resources, Toleration, Work,
+    Operator, Requirement, Resources, Toleration, Work,
     waiting::{add, raise},
 };
 
@@ -110,13 +110,14 @@ pub(super) struct Spec {
     pub node_name: String,
     pub node_selector: BTreeMap<String, String>,
     pub affinity: Affinity,
-    pub topology_spread_constraints: Vec<Rule>,
+    pub topology_spread_constraints: Vec<spread::Term>,
     containers: Vec<Container>,
     init_containers: Vec<Container>,
     resources: Requirements,
     #[serde(deserialize_with = "quantity::resources")]
     overhead: Resources,
     resource_claims: Vec<PodClaim>,
+    volumes: Vec<PodVolume>,
     pub tolerations: Vec<Toleration>,
     scheduler_name: String,
     runtime_class_name: String,
@@ -131,7 +132,8 @@ pub(super) struct Spec {
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct Affinity {
     pub node_affinity: NodeAffinity,
-    pub pod_anti_affinity: AntiAffinity,
+    pub pod_affinity: PodAffinity,
+    pub pod_anti_affinity: PodAffinity,
 }
 
 #[derive(Default, Deserialize)]
@@ -145,14 +147,49 @@ pub(super) struct NodeAffinity {
 #[serde(default, rename_all = "camelCase")]
 pub(super) struct NodeSelector {
     /// Alternative terms, of which a node must match at least one.
-    pub node_selector_terms: Vec<Term>,
+    node_selector_terms: Vec<Term>,
+}
+
+impl NodeSelector {
+    /// Returns the requirements of each term.
+    pub(super) fn terms(&self) -> Vec<Vec<Requirement>> {
+        let requirements = |term: &Term| {
+            let mut all = [&term.match_expressions[..], &term.match_fields].concat();
+            // In Kubernetes, an empty node affinity term matches no node.
+            if all.is_empty() {
+                let key = "metadata.name".to_owned();
+                all.push(Requirement { key, operator: Operator::In, values: Vec::new() });
+            }
+            all
+        };
+        self.node_selector_terms.iter().map(requirements).collect()
+    }
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub(super) struct Term {
-    pub match_expressions: Vec<Requirement>,
-    pub match_fields: Vec<Requirement>,
+struct Term {
+    match_expressions: Vec<Requirement>,
+    match_fields: Vec<Requirement>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct PodVolume {
+    persistent_volume_claim: Option<VolumeClaim>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct VolumeClaim {
+    claim_name: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct Port {
+    host_port: u32,
+    protocol: String,
 }
 
 #[derive(Default, Deserialize)]
@@ -161,6 +198,7 @@ struct Container {
     name: String,
     resources: Requirements,
     restart_policy: String,
+    ports: Vec<Port>,
     #[serde(rename = "env", deserialize_with = "selects_gpus")]
     selects_gpus: bool,
 }
@@ -535,6 +573,21 @@ impl Spec {
         !matches!(&*self.scheduler_name, "" | "default-scheduler")
             || self.scheduling_group.is_some()
             || self.workload_ref.is_some()
+    }
+
+    /// Returns a name for each port that the Pod takes on its host. The API server fills them in for a Pod
+    /// in the host's network.
+    pub(super) fn host_ports(&self) -> impl Iterator<Item = String> {
+        let ports = self.containers.iter().chain(&self.init_containers).flat_map(|one| &one.ports);
+        let taken = ports.filter(|port| port.host_port > 0);
+        taken.map(|port| format!("host port {}/{}", port.host_port, port.protocol))
+    }
+
+    /// Returns the names of the claims whose volumes outlast the Pod.
+    pub(super) fn volume_claims(&self) -> impl Iterator<Item = &str> {
+        self.volumes
+            .iter()
+            .filter_map(|one| Some(&*one.persistent_volume_claim.as_ref()?.claim_name))
     }
 
     pub(super) fn has_devices(&self) -> bool {

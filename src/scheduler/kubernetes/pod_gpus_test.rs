@@ -5,6 +5,7 @@ use super::{
     queued::Queued,
     snapshot::build,
     snapshot_test::{node, read},
+    volumes::Storage,
 };
 use crate::{GpuName, GpuSet, Room, SchedulerNode};
 
@@ -24,7 +25,15 @@ fn nodes(
 ) -> Vec<SchedulerNode> {
     let (claims, slices) = (read(claims), read(slices));
     let devices = Devices::new(&claims, &slices, &[]);
-    build(&read(nodes), &read(pods), &Queued::default(), Some(&devices), 1_795_773_600_000).nodes
+    build(
+        &read(nodes),
+        &read(pods),
+        &Storage::default(),
+        &Queued::default(),
+        Some(&devices),
+        1_795_773_600_000,
+    )
+    .nodes
 }
 
 fn ids(all: &[&str]) -> GpuSet {
@@ -132,39 +141,10 @@ fn each_free_gpu_is_a_place_for_only_one_replica_and_pending_pods_go_first() {
 
 /// Returns whether each replica of the first node has a place on another.
 fn places(nodes: &[Value], pods: &[Value]) -> Vec<bool> {
-    let snapshot = build(&read(nodes), &read(pods), &Queued::default(), None, 0);
+    let snapshot =
+        build(&read(nodes), &read(pods), &Storage::default(), &Queued::default(), None, 0);
     let mut room = Room::new(&snapshot, &std::collections::HashSet::new());
     snapshot.nodes[0].work.iter().map(|one| room.take(one)).collect()
-}
-
-#[test]
-fn replica_has_no_place_beside_one_that_it_must_avoid() {
-    let rule = |key: &str, app: &str| json!({ "topologyKey": key, "labelSelector": { "matchLabels": { "app": app } } });
-    let avoid = |rule| json!({ "affinity": { "podAntiAffinity": { "requiredDuringSchedulingIgnoredDuringExecution": [rule] } } });
-    let spread = |skew: u32, when: &str| {
-        let mut rule = rule("kubernetes.io/hostname", "model");
-        (rule["maxSkew"], rule["whenUnsatisfiable"]) = (skew.into(), when.into());
-        json!({ "topologySpreadConstraints": [rule] })
-    };
-    for (rules, has_place) in [
-        (avoid(rule("kubernetes.io/hostname", "model")), false),
-        (avoid(rule("kubernetes.io/hostname", "other")), true),
-        (spread(1, "DoNotSchedule"), false),
-        (spread(2, "DoNotSchedule"), true),
-        (spread(1, "ScheduleAnyway"), true),
-    ] {
-        let mut all = [(); 2].map(|()| node("True", json!({ "nvidia.com/gpu": "8", "pods": "9" })));
-        all[0]["spec"] = json!({ "unschedulable": true });
-        all[1]["metadata"]["name"] = json!("b");
-        let pods = ["a", "b"].map(|node| {
-            let mut pod = pod(node, "ReplicaSet", json!({ "nvidia.com/gpu": "1" }));
-            (pod["spec"]["nodeName"], pod["metadata"]["labels"]) =
-                (json!(node), json!({ "app": "model" }));
-            pod["spec"].as_object_mut().unwrap().extend(rules.as_object().unwrap().clone());
-            pod
-        });
-        assert_eq!(places(&all, &pods), [has_place], "{rules}");
-    }
 }
 
 #[test]
@@ -175,7 +155,7 @@ fn job_between_two_attempts_expects_its_missing_pods() {
             json!({ "parallelism": 3, "completions": 4, "template": { "spec": running["spec"] } });
         let job = json!({ "metadata": { "namespace": "web", "name": "owner" }, "spec": spec, "status": status });
         let queued = Queued { jobs: read(&[job]), ..Queued::default() };
-        build(&[], &read(&[running]), &queued, None, 0)
+        build(&[], &read(&[running]), &Storage::default(), &queued, None, 0)
             .arriving
             .iter()
             .map(|one| one.count)

@@ -23,6 +23,7 @@ use super::{
     node::Node,
     pod::{NOT_TERMINATED, Pod},
     queued::{Job, PodGroup, Queued, Workload},
+    volumes::{Limits, Storage, Volume},
     watch::{Collection, Object},
 };
 use crate::SchedulerError;
@@ -42,6 +43,7 @@ const POD_GROUPS: [(&str, &str); 3] = [
 pub(super) struct Objects {
     pub nodes: Vec<Arc<Node>>,
     pub pods: Vec<Arc<Pod>>,
+    pub storage: Storage,
     pub claims: Option<Vec<Arc<Claim>>>,
     pub slices: Option<Vec<Arc<Slice>>>,
     pub classes: Option<Vec<Arc<Class>>>,
@@ -51,6 +53,8 @@ pub(super) struct Objects {
 pub(super) struct Reader {
     nodes: Cache<Node>,
     pods: Cache<Pod>,
+    volumes: Cache<Volume>,
+    volume_limits: Cache<Limits>,
     claims: Cache<Claim>,
     slices: Cache<Slice>,
     classes: Cache<Class>,
@@ -79,6 +83,8 @@ impl Reader {
         Self {
             nodes: Cache::new(api.transport(), nodes),
             pods: Cache::new(api.transport(), pods),
+            volumes: optional_cache(api, "", "v1", "persistentvolumes"),
+            volume_limits: optional_cache(api, "storage.k8s.io", "v1", "csinodes"),
             claims: optional_cache(api, "resource.k8s.io", "v1", "resourceclaims"),
             slices: optional_cache(api, "resource.k8s.io", "v1", "resourceslices"),
             classes: optional_cache(api, "resource.k8s.io", "v1", "deviceclasses"),
@@ -101,19 +107,22 @@ impl Reader {
     pub(super) async fn read(&self, api: &Api) -> Result<Objects, SchedulerError> {
         let mut confirmed = self.confirmed.lock().await;
         api.probe().await?;
-        let (mut nodes, mut pods, claims, slices, classes, queued) = tokio::try_join!(
+        let (mut nodes, mut pods, claims, slices, classes, (storage, queued)) = tokio::try_join!(
             self.nodes.read(),
             self.pods.read(),
             read_optional(&self.claims),
             read_optional(&self.slices),
             read_optional(&self.classes),
-            async { Ok::<_, SchedulerError>(self.read_queued().await) },
+            async {
+                Ok::<_, SchedulerError>(tokio::join!(self.read_storage(), self.read_queued()))
+            },
         )?;
         self.reread_written(api, &mut nodes).await?;
         confirm_cordons(api, &nodes, &mut pods, &mut confirmed).await?;
         Ok(Objects {
             nodes: objects(&nodes),
             pods: objects(&pods),
+            storage,
             claims,
             slices,
             classes,
@@ -126,6 +135,14 @@ impl Reader {
         let mut nodes = self.nodes.read().await?;
         self.reread_written(api, &mut nodes).await?;
         Ok(objects(&nodes))
+    }
+
+    async fn read_storage(&self) -> Storage {
+        let (volumes, limits) = tokio::join!(self.volumes.peek(), self.volume_limits.peek());
+        Storage {
+            volumes: volumes.iter().flat_map(objects).collect(),
+            limits: limits.iter().flat_map(objects).collect(),
+        }
     }
 
     /// Drains and repairs do not need these objects, so they cannot fail or hold up a snapshot.

@@ -9,15 +9,19 @@ use super::{
     devices::Devices,
     gang::{self, Gangs},
     gpu_clients,
+    neighbors::Neighbors,
     node::Node,
     owners,
     pod::Pod,
     pod_gpus,
     queued::Queued,
-    spread, successors, waiting,
+    spread,
+    successors::{self, Surroundings},
+    volumes::{Storage, Volumes},
+    waiting,
 };
 use crate::{
-    SchedulerNode, Snapshot, WaitingWork, Work,
+    SchedulerNode, Snapshot, WaitingWork,
     waiting::{add, subtract},
 };
 
@@ -26,6 +30,7 @@ use crate::{
 pub(super) fn build(
     nodes: &[Arc<Node>],
     pods: &[Arc<Pod>],
+    storage: &Storage,
     queued: &Queued,
     devices: Option<&Devices<'_>>,
     now_ms: u64,
@@ -33,12 +38,11 @@ pub(super) fn build(
     let mut nodes: Vec<SchedulerNode> = nodes.iter().map(|node| node.describe(devices)).collect();
     let names = nodes.iter().enumerate().map(|(index, node)| (node.name.clone(), index));
     let names: HashMap<String, usize> = names.collect();
-    for pod in pods {
-        // A Pod whose node is not known yet appears in the next snapshot.
-        if let Some(index) = names.get(&pod.spec.node_name) {
-            add_pod(&mut nodes[*index], pod, devices, now_ms);
-        }
-    }
+    // A Pod whose node is not known yet appears in the next snapshot.
+    let bound = pods.iter().filter_map(|pod| Some((&**pod, *names.get(&pod.spec.node_name)?)));
+    let neighbors = Neighbors::new(bound.clone().map(|(pod, index)| (pod, &nodes[index].labels)));
+    let around = Surroundings { devices, neighbors, volumes: Volumes::new(storage, pods) };
+    bound.for_each(|(pod, index)| add_pod(&mut nodes, index, pod, &around, now_ms));
     nodes.iter_mut().for_each(|node| gpu_clients::conclude(&mut node.gpu_clients, &node.labels));
     count_job_gpus(&mut nodes, pods);
     // A Pod waits for preemption only if its nominated node still exists and responds (source:
@@ -100,7 +104,14 @@ fn count_job_gpus(nodes: &mut [SchedulerNode], pods: &[Arc<Pod>]) {
     }
 }
 
-fn add_pod(node: &mut SchedulerNode, pod: &Pod, devices: Option<&Devices<'_>>, now_ms: u64) {
+fn add_pod(
+    nodes: &mut [SchedulerNode],
+    index: usize,
+    pod: &Pod,
+    around: &Surroundings<'_>,
+    now_ms: u64,
+) {
+    let node = &mut nodes[index];
     // An overdue terminating Pod is ignored if the kubelet is down, because only the kubelet can
     // confirm that the Pod has stopped.
     if !node.is_responding && pod.is_overdue(now_ms) {
@@ -114,24 +125,28 @@ fn add_pod(node: &mut SchedulerNode, pod: &Pod, devices: Option<&Devices<'_>>, n
     }
     let is_held = node.cordoned_by_us.is_some() || node.cordoned_by_others.is_some();
     // The requests of daemons are subtracted from the node's shape.
-    let needs = (!pod.is_daemon()).then(|| successors::like(pod, devices));
-    if let Some(needs) = &needs {
+    if pod.is_daemon() {
+        node.shape
+            .iter_mut()
+            .for_each(|shape| subtract(&mut shape.resources, &pod.spec.requests(), 1));
         add(
             &mut node.used,
-            &needs.as_ref().map_or_else(|| pod.spec.requests(), WaitingWork::takes),
+            &around.neighbors.groups(pod).into_keys().map(|group| (group, 1)).collect(),
         );
+        return;
     }
-    match (pod.work(is_held, now_ms), &mut node.shape) {
-        (Some(mut work), _) => {
-            work.successor =
-                needs.flatten().filter(|_| work.is_movable && !work.fits_elsewhere).map(Arc::new);
-            pod_gpus::add(&mut work, pod, devices);
-            let is_protected = work.is_protected || node.protection.is_some();
-            node.work.push(Work { is_protected, ..work });
+    let needs = around.needs(pod);
+    add(&mut node.used, &needs.as_ref().map_or_else(|| pod.spec.requests(), WaitingWork::takes));
+    let Some(mut work) = pod.work(is_held, now_ms) else {
+        return add(&mut node.used_by_services, &pod.spec.requests());
+    };
+    work.is_protected |= node.protection.is_some();
+    if work.is_movable && !work.fits_elsewhere {
+        match around.successor(pod, needs, &nodes[index], nodes) {
+            Ok(successor) => work.successor = Some(Arc::new(successor)),
+            Err(doubt) => work.doubt = Some(doubt),
         }
-        (None, Some(shape)) if pod.is_daemon() => {
-            subtract(&mut shape.resources, &pod.spec.requests(), 1)
-        }
-        (None, _) => add(&mut node.used_by_services, &pod.spec.requests()),
     }
+    pod_gpus::add(&mut work, pod, around.devices);
+    nodes[index].work.push(work);
 }

@@ -3,7 +3,7 @@ use std::sync::Arc;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
-use super::{devices::Devices, queued::Queued, snapshot::build};
+use super::{devices::Devices, queued::Queued, snapshot::build, volumes::Storage};
 use crate::{DriverUpgrade, Snapshot};
 
 const NOW_MS: u64 = 1_795_773_600_000;
@@ -13,7 +13,14 @@ pub(super) fn read<T: DeserializeOwned>(objects: &[Value]) -> Vec<Arc<T>> {
 }
 
 fn snapshot(nodes: &[Value], pods: &[Value]) -> Snapshot {
-    build(&read(nodes), &read(pods), &Queued::default(), Some(&Devices::new(&[], &[], &[])), NOW_MS)
+    build(
+        &read(nodes),
+        &read(pods),
+        &Storage::default(),
+        &Queued::default(),
+        Some(&Devices::new(&[], &[], &[])),
+        NOW_MS,
+    )
 }
 
 pub(super) fn node(ready: &str, allocatable: Value) -> Value {
@@ -91,8 +98,14 @@ fn gpu_count_of_a_node_is_unknown_if_it_uses_mig_or_resource_slices_are_unreadab
     assert_eq!(gpus(json!({ "nvidia.com/gpu": "7", "rdma/hca": "1k" })), Some(7));
     assert_eq!(gpus(json!({ "nvidia.com/gpu": "0" })), Some(0));
     assert_eq!(gpus(json!({ "nvidia.com/gpu": "4", "nvidia.com/mig-1g.10gb": "28" })), None);
-    let unreadable =
-        build(&read(&[node("True", json!({}))]), &[], &Queued::default(), None, NOW_MS);
+    let unreadable = build(
+        &read(&[node("True", json!({}))]),
+        &[],
+        &Storage::default(),
+        &Queued::default(),
+        None,
+        NOW_MS,
+    );
     assert_eq!(unreadable.nodes[0].gpus, None, "the GPUs may be in resource slices");
 }
 
@@ -132,6 +145,7 @@ fn devices_in_resource_claims_and_resource_slices_are_counted_per_dra_driver() {
     let found = build(
         &nodes,
         &pods,
+        &Storage::default(),
         &Queued::default(),
         Some(&Devices::new(&claims, &slices, &classes)),
         NOW_MS,
@@ -139,8 +153,10 @@ fn devices_in_resource_claims_and_resource_slices_are_counted_per_dra_driver() {
     let name = "devices of gpu.example.com";
     assert_eq!((found.waiting[0].per_node[name], found.nodes[0].gpus), (2, None));
     assert_eq!(found.nodes[0].shape.as_ref().unwrap().resources[name], 3);
-    let unreadable =
-        build(&nodes, &pods, &Queued::default(), None, NOW_MS).waiting.remove(0).not_for_machines;
+    let unreadable = build(&nodes, &pods, &Storage::default(), &Queued::default(), None, NOW_MS)
+        .waiting
+        .remove(0)
+        .not_for_machines;
     assert!(unreadable.unwrap().contains("cannot read"));
 }
 

@@ -1,33 +1,35 @@
-//! The rules that keep a Pod's replicas on different hosts. Rules about zones, or about other Pods, are
-//! not evaluated. Sources: "Inter-pod affinity and anti-affinity" and "Pod Topology Spread Constraints",
-//! Kubernetes documentation.
+//! The rules that place a Pod relative to other Pods, and the Pods that each rule selects. Sources:
+//! "Inter-pod affinity and anti-affinity" and "Pod Topology Spread Constraints", Kubernetes documentation.
 
 use std::collections::BTreeMap;
 
-use serde::Deserialize;
+use serde::{Deserialize, de::IgnoredAny};
 
-use super::pod::Pod;
-use crate::{Operator, Requirement, Resources, SchedulerNode, WaitingWork};
+use super::{names::HOST, pod::Pod};
+use crate::{Requirement, Resources, SchedulerNode, WaitingWork};
 
-const HOST: &str = "kubernetes.io/hostname";
 /// The start of the name of a group whose limit counts from the node with the fewest members.
 const SKEWED: &str = "skew of ";
 
+/// A Pod's affinity or anti-affinity to other Pods.
 #[derive(Default, Deserialize)]
 #[serde(default)]
-pub(super) struct AntiAffinity {
+pub(super) struct PodAffinity {
     #[serde(rename = "requiredDuringSchedulingIgnoredDuringExecution")]
-    required: Vec<Rule>,
+    required: Vec<Term>,
 }
 
-/// A term of an anti-affinity, or a spread constraint.
+/// A term of an affinity or an anti-affinity, or a spread constraint.
 #[derive(Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub(super) struct Rule {
+pub(super) struct Term {
     topology_key: String,
     label_selector: Option<Selector>,
     match_label_keys: Vec<String>,
+    namespaces: Vec<IgnoredAny>,
+    namespace_selector: Option<IgnoredAny>,
     max_skew: u64,
+    min_domains: usize,
     when_unsatisfiable: String,
 }
 
@@ -38,57 +40,89 @@ struct Selector {
     match_expressions: Vec<Requirement>,
 }
 
+/// What a rule demands of the selected Pods in a domain.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Relation {
+    /// There must be one.
+    Together,
+    /// There must be none.
+    Apart,
+    /// There may be at most `max_skew` more than in the emptiest of at least `min_domains` domains.
+    Even { max_skew: u64, min_domains: usize },
+}
+
+/// A binding rule, which is equal for all Pods that state it.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Rule {
+    pub relation: Relation,
+    /// The node label whose values are the domains.
+    pub key: String,
+    /// `None` if the rule may select Pods of other namespaces.
+    pub namespace: Option<String>,
+    pub selector: Vec<Requirement>,
+}
+
 impl Rule {
-    /// Returns a name for the Pods that the rule keeps on different hosts, if `pod` is one of them.
-    fn group(&self, pod: &Pod) -> Option<String> {
-        let selector = self.label_selector.as_ref().filter(|_| self.topology_key == HOST)?;
+    fn new(relation: Relation, term: &Term, pod: &Pod) -> Option<Self> {
+        let Selector { match_labels, match_expressions } = term.label_selector.as_ref()?;
         let labels = &pod.metadata.labels.all;
-        let equal = |(key, value): (&String, &String)| Requirement {
-            key: key.clone(),
-            operator: Operator::In,
-            values: vec![value.clone()],
+        let own = term.match_label_keys.iter().filter_map(|key| labels.get_key_value(key));
+        let equal = match_labels.iter().chain(own);
+        let mut selector: Vec<_> = equal.map(|(key, value)| Requirement::is(key, value)).collect();
+        selector.extend_from_slice(match_expressions);
+        selector.sort_unstable();
+        selector.dedup();
+        let is_local = term.namespaces.is_empty() && term.namespace_selector.is_none();
+        let namespace = is_local.then(|| pod.metadata.namespace.clone());
+        Some(Self { relation, key: term.topology_key.clone(), namespace, selector })
+    }
+
+    pub(super) fn selects(&self, pod: &Pod) -> bool {
+        let label = |key| pod.metadata.labels.all.get(key).map(String::as_str);
+        self.namespace.as_ref().is_none_or(|one| *one == pod.metadata.namespace)
+            && self.selector.iter().all(|one| one.allows(label(&one.key)))
+    }
+
+    /// Returns the [group](WaitingWork::spread) that the rule limits on each host, and that limit. A node
+    /// that is being drained still counts for a skew, so the least filled node is taken to have no member.
+    pub(super) fn group(&self) -> Option<(String, u64)> {
+        let (prefix, most) = match self.relation {
+            _ if self.key != HOST => return None,
+            Relation::Together => return None,
+            Relation::Apart => ("", 1),
+            Relation::Even { max_skew, .. } => (SKEWED, max_skew),
         };
-        let own = self.match_label_keys.iter().filter_map(|key| labels.get_key_value(key));
-        let mut all: Vec<_> = selector.match_labels.iter().chain(own).map(equal).collect();
-        all.extend_from_slice(&selector.match_expressions);
-        all.sort_unstable();
-        all.dedup();
-        let is_member = all.iter().all(|one| one.allows(labels.get(&one.key).map(String::as_str)));
-        let terms: Vec<_> = all.iter().map(ToString::to_string).collect();
-        is_member.then(|| format!("Pods in {} with {}", pod.metadata.namespace, terms.join(",")))
+        let terms: Vec<_> = self.selector.iter().map(ToString::to_string).collect();
+        let namespace = self.namespace.as_deref().unwrap_or("any namespace");
+        Some((format!("{prefix}Pods in {namespace} with {}", terms.join(",")), most))
     }
 }
 
-/// Returns the Pod's [groups](WaitingWork::spread). A node that is being drained still counts for a
-/// skew, so the least filled node is taken to have no member.
+/// Returns the binding rules that a Pod states.
+pub(super) fn rules(pod: &Pod) -> impl Iterator<Item = Rule> {
+    let (affinity, constraints) = (&pod.spec.affinity, &pod.spec.topology_spread_constraints);
+    let together = affinity.pod_affinity.required.iter().map(|term| (Relation::Together, term));
+    let apart = affinity.pod_anti_affinity.required.iter().map(|term| (Relation::Apart, term));
+    let binding = constraints.iter().filter(|term| term.when_unsatisfiable == "DoNotSchedule");
+    let even = binding.map(|term| {
+        (Relation::Even { max_skew: term.max_skew.max(1), min_domains: term.min_domains }, term)
+    });
+    let all = together.chain(apart).chain(even);
+    all.filter_map(move |(relation, term)| Rule::new(relation, term, pod))
+}
+
+/// Returns the [groups](WaitingWork::spread) that keep a Pod apart from its own kind.
 pub(super) fn groups(pod: &Pod) -> Resources {
-    let apart = pod
-        .spec
-        .affinity
-        .pod_anti_affinity
-        .required
-        .iter()
-        .filter_map(|rule| Some((rule.group(pod)?, 1)));
-    let binding = pod
-        .spec
-        .topology_spread_constraints
-        .iter()
-        .filter(|rule| rule.when_unsatisfiable == "DoNotSchedule");
-    let skewed = binding
-        .filter_map(|rule| Some((format!("{SKEWED}{}", rule.group(pod)?), rule.max_skew.max(1))));
-    apart.chain(skewed).collect()
+    let own = rules(pod).filter(|rule| rule.selects(pod)).filter_map(|rule| rule.group());
+    own.chain(pod.spec.host_ports().map(|port| (port, 1))).collect()
 }
 
 /// Raises each skew of pending work by the members of the least filled node. Without other nodes, new
 /// machines fill evenly, and there is no limit.
 pub(super) fn count_from_least(work: &mut WaitingWork, nodes: &[SchedulerNode]) {
-    let is_selected = |node: &&SchedulerNode| {
-        let allows = |one: &Requirement| one.allows(node.labels.get(&one.key).map(String::as_str));
-        work.node_selector.iter().any(|term| term.iter().all(allows))
-    };
     for (group, most) in work.spread.iter_mut().filter(|(group, _)| group.starts_with(SKEWED)) {
-        let members =
-            nodes.iter().filter(is_selected).map(|node| node.used.get(group).copied().unwrap_or(0));
+        let selected = nodes.iter().filter(|node| node.matches(&work.node_selector));
+        let members = selected.map(|node| node.used.get(group).copied().unwrap_or(0));
         *most = members.min().map_or(u64::MAX, |least| least.saturating_add(*most));
     }
 }

@@ -7,7 +7,10 @@ use ring::digest::{SHA256, digest};
 use serde::{Deserialize, de::IgnoredAny};
 use serde_json::{Value, json};
 
-use super::api::{Api, Patch, Status, decode};
+use super::{
+    api::{Api, Patch, Status, decode},
+    names::{INSTANCE_TYPE, REGION, ZONE},
+};
 use crate::{SchedulerError, SchedulerNode};
 
 type Labels = BTreeMap<String, String>;
@@ -30,6 +33,28 @@ pub fn labeled_location(node: &SchedulerNode) -> (Vec<&str>, &str) {
         .filter_map(|(key, name)| Some((key.strip_prefix(TIER)?.parse().ok()?, name.as_str())))
         .collect();
     (tiers.into_values().rev().collect(), node.labels.get(CLIQUE).map_or("", String::as_str))
+}
+
+/// The starts of the keys that Navarch does not copy: its own, the dozens of Node Feature Discovery, and those
+/// that the GPU Operator keeps changing.
+const NOT_COPIED: [&str; 4] = [
+    "navarch.dev/",
+    "feature.node.kubernetes.io/",
+    "nvidia.com/gpu.deploy.",
+    "nvidia.com/gfd.timestamp",
+];
+/// What these distributions give as the type of every machine. Source: `pkg/cloudprovider/instances.go` of K3s.
+const NO_TYPES: [&str; 2] = ["k3s", "rke2"];
+
+/// Returns the region, zone and instance type in a node's labels, and the labels that are worth a copy.
+pub fn description<'a>(
+    labels: impl Iterator<Item = (&'a str, &'a str)>,
+) -> ([&'a str; 3], BTreeMap<&'a str, &'a str>) {
+    let is_copied = |key: &str| !NOT_COPIED.iter().any(|start| key.starts_with(start));
+    let copied: BTreeMap<_, _> = labels.filter(|(key, _)| is_copied(key)).collect();
+    let [region, zone, kind] =
+        [REGION, ZONE, INSTANCE_TYPE].map(|key| copied.get(key).copied().unwrap_or_default());
+    ([region, zone, if NO_TYPES.contains(&kind) { "" } else { kind }], copied)
 }
 
 /// Returns the labels that publish a location. There are none if `prefix` is empty.

@@ -6,7 +6,10 @@ use super::{
     pod::{Condition, Pod, Role, Spec},
     spread,
 };
-use crate::{Operator, Requirement, WaitingWork, waiting::add};
+use crate::{
+    Requirement, WaitingWork,
+    waiting::{add, both},
+};
 
 /// Returns what a Pod needs, or `None` unless it uses devices and the scheduler cannot place it or
 /// its gang.
@@ -83,21 +86,6 @@ fn quota(message: &str) -> Option<&'static str> {
 
 /// Combines the Pod's node selector with each term of its required node affinity.
 pub(super) fn node_selector(pod: &Spec) -> Vec<Vec<Requirement>> {
-    let one_of =
-        |key: &str, values| Requirement { key: key.to_owned(), operator: Operator::In, values };
-    let labels = pod.node_selector.iter().map(|(key, value)| one_of(key, vec![value.clone()]));
-    let labels: Vec<Requirement> = labels.collect();
-    let terms = &pod.affinity.node_affinity.required.node_selector_terms;
-    if terms.is_empty() {
-        return vec![labels];
-    }
-    let combined = terms.iter().map(|term| {
-        let mut all = [&term.match_expressions[..], &term.match_fields].concat();
-        // In Kubernetes, an empty node affinity term matches no node.
-        if all.is_empty() {
-            all.push(one_of("metadata.name", Vec::new()));
-        }
-        [labels.clone(), all].concat()
-    });
-    combined.collect()
+    let labels = pod.node_selector.iter().map(|(key, value)| Requirement::is(key, value));
+    both(&[labels.collect()], &pod.affinity.node_affinity.required.terms())
 }

@@ -9,7 +9,7 @@ use super::words::{is_plain, is_separator, url_parts};
 
 const HIDDEN: &str = "[hidden]";
 /// The fields in which users write arbitrary text. `options` has keys such as `tags.NAME`.
-const PRIVATE_FIELDS: [&str; 9] = [
+const PRIVATE_FIELDS: [&str; 10] = [
     "headers",
     "user_data",
     "join_script",
@@ -17,6 +17,7 @@ const PRIVATE_FIELDS: [&str; 9] = [
     "template",
     "ssh_keys",
     "labels",
+    "scheduler_labels",
     "tags",
     "wipe_command",
 ];

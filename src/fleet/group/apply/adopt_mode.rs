@@ -119,6 +119,7 @@ fn required_mode(kind: &Kind) -> RequiredMode {
         | Kind::RecordJobResults(_)
         | Kind::RecordJobs(_)
         | Kind::RecordClaims(_)
+        | Kind::RecordSchedulerLabels(_)
         | Kind::ReopenDrain(_) | Kind::AnnotateIncident(_)
         | Kind::RecordEvidence(_) | Kind::RecordSilence(_)
         | Kind::ChangeRollout(_)

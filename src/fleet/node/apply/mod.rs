@@ -11,5 +11,6 @@ pub(crate) mod hand_out_commands;
 pub(crate) mod mark_delivered;
 pub(crate) mod queue_command;
 pub(crate) mod record_digest;
+pub(crate) mod record_scheduler_labels;
 pub(crate) mod register_node;
 pub(crate) mod scheduling;

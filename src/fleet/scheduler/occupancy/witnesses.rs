@@ -1,5 +1,7 @@
 use navarch_proto::api::{GpuProcess, GpuProcesses, JobRecord};
 
+use std::collections::BTreeMap;
+
 use super::{jobs::describe_jobs, removal::JobRule};
 use crate::{
     node::{model::Node, scheduling_state::SchedulingState},
@@ -70,8 +72,9 @@ pub struct Testimony {
     pub is_dead: bool,
     /// Why the work does not leave, such as a refused eviction.
     pub obstacle: Option<String>,
-    /// The IDs of the jobs that a drain evicts, instead of waiting for them.
-    pub replicas: Vec<String>,
+    /// The IDs of the jobs that a drain evicts, instead of waiting for them, each with why its room elsewhere
+    /// is unknown, if it is.
+    pub replicas: BTreeMap<String, Option<String>>,
 }
 
 impl Testimony {
@@ -85,7 +88,7 @@ impl Testimony {
             grace_ends,
             is_dead: false,
             obstacle: None,
-            replicas: Vec::new(),
+            replicas: BTreeMap::new(),
         }
     }
 }
@@ -117,7 +120,7 @@ pub struct Observed {
     /// See [`Testimony::obstacle`].
     pub obstacle: Option<String>,
     /// See [`Testimony::replicas`].
-    pub replicas: Vec<String>,
+    pub replicas: BTreeMap<String, Option<String>>,
 }
 
 impl Observed {
@@ -153,7 +156,7 @@ impl FleetState {
                 grace_ends,
                 is_dead: false,
                 obstacle: None,
-                replicas: Vec::new(),
+                replicas: BTreeMap::new(),
             };
         }
         let has_system = system.is_some() && self.has_system_witness(node);

@@ -64,7 +64,7 @@ impl Fixture {
     async fn watching(cluster: &Cluster) -> Self {
         let fixture = Self::new(cluster, &cluster.token().await).await;
         fixture.snapshot().await;
-        fixture.wait_for_watches(6).await;
+        fixture.wait_for_watches(8).await;
         fixture
     }
 
@@ -221,7 +221,7 @@ async fn watches_end_when_the_client_is_idle_or_dropped(cluster: &Cluster) {
     fixture.wait_for_watches(0).await;
     let requests = fixture.requests_of_snapshot().await;
     assert!(requests.iter().any(|target| target.contains("deviceclasses")), "{requests:?}");
-    fixture.wait_for_watches(6).await;
+    fixture.wait_for_watches(8).await;
     let Fixture { proxy, scheduler, .. } = fixture;
     drop(scheduler);
     eventually("the watches to end", async || (proxy.open_watches() == 0).then_some(())).await;
@@ -241,7 +241,7 @@ async fn hanging_pod_groups_do_not_hold_up_snapshots(cluster: &Cluster) {
     let fixture = Fixture::new(cluster, &cluster.token().await).await;
     fixture.proxy.faults.send_modify(|faults| faults.unanswered = Some("podgroups"));
     let first_wait = async {
-        fixture.wait_for_watches(6).await;
+        fixture.wait_for_watches(8).await;
         fixture.skip(2).await;
     };
     // The client's clock stands still afterward, so any further wait would never end.
