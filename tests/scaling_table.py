@@ -26,6 +26,7 @@ STRATEGIES = [
     "{type: reactive}",
     "{type: reactive, scale_down_at: 55}",
     "{type: predictive}",
+    "{type: predictive}, scale_down_cooldown: 20m",
 ]
 
 Trace = list[tuple[float, float]]
