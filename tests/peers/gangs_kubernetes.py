@@ -112,12 +112,12 @@ class Checks:
             self.cancel()
         self.shows("backoff", "3 attempts in a row were released unused")
         self.group.kill_leader()
-        self.kubernetes.submit("good")
-        self.shows("not counted", "Job default/good is waiting for the end of the pool's backoff")
+        self.submit(VOLCANO, "again", 2)
+        self.shows("not counted", "default/again is waiting for the end of the pool's backoff")
         assert "released them unused" in self.group.call("status").stdout
         assert len(self.group.ledger("created")) == 6
         self.group.run("pool", "retry", POOL)
-        self.until("the start of the job", lambda: "good" in self.kubernetes.running())
+        self.until("both machines", lambda: len(self.group.nodes("active")) == 2)
         assert "released them unused" not in self.group.call("status").stdout
 
 

@@ -304,6 +304,10 @@ def check_upgrades(helm: Helm, cluster: Cluster, options: list[str], folder: Pat
         for _ in range(2):
             helm.run(namespace, values, "upgrade", "navarch", *flags)
             assert has_quota(namespace) == expected, namespace
+    role = "/apis/rbac.authorization.k8s.io/v1/clusterroles/gke:navarch:scheduler"
+    for volumes, reads in (("auto", False), (True, True), ("auto", True)):
+        helm.run("gke", {**values, "rbac": {"scheduler": True, "volumes": volumes}}, "upgrade", "navarch", *options)
+        assert ("persistentvolumes" in str(cluster.send("GET", role)["rules"])) == reads, volumes
     helm.run("team", {**values, "resourceQuota": True, "rbac": {"scheduler": "all"}}, "upgrade", "navarch", *options)
     assert has_quota("team")
     helm.run("gke", {**values, "resourceQuota": False}, "upgrade", "navarch", *options)

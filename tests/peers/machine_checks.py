@@ -312,7 +312,7 @@ def check_reports(group: Group) -> None:
     print("ok       a port that fails on every node opens the pool's breaker")
     findings = replica.query("explain node five-flaps")["findings"]
     assert [one["text"] for one in findings if one["topic"] == "hold"] == ["unschedulable because of 2 conditions (port-flaps, port-flaps-daily), until they clear"], findings
-    assert sum("after the check's counter last rose" in one["text"] for one in findings) == 2, findings
+    assert sum(one["text"].startswith("hold from") and "after the check's counter last rose" in one["text"] for one in findings) == 2, findings
     print("ok       navarch explain describes the holds of a counter")
     line = "command send fewer-than-peers run-diagnostic name=check-gpus --wait"
     done = subprocess.run([PROGRAM, "--server", replica.address, *line.split()], capture_output=True, text=True, check=False)

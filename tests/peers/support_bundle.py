@@ -60,9 +60,11 @@ def plant(programs: Programs, group: Group) -> str:
     def quoted() -> str:
         return json.dumps([group.query("events", "--since", "0"), group.call("status", "-o", "json").stdout])
 
-    places = ("error", "user", "headerb", "hook", "clouda")
+    places = ("error", "user", "clouda")
     wait_for("secrets in messages", lambda: all(secret(place) in quoted() for place in places), quoted)
-    assert secret("pathb") not in quoted(), "events and problems hide the path of a webhook's URL"
+    wait_for("the webhook's answer", lambda: "refused the drain: 403" in quoted(), quoted)
+    for place in ("pathb", "headerb", "hook"):
+        assert secret(place) not in quoted(), "events and problems hide the path and the headers of a webhook"
     wait_for("the provider's problem", lambda: "403 Forbidden" in str(json.loads(group.call("status", "-o", "json").stdout)["problems"]), quoted)
     return token
 

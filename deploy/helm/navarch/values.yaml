@@ -55,6 +55,7 @@ extraVolumeMounts: []
 
 rbac:
   scheduler: false           # lets the replicas taint, drain and delete this cluster's nodes, whatever the mode; see README.md for `all`
+  volumes: auto              # lets the replicas find room for Pods with volumes; true unless the release was installed without it
   providerNamespaces: []     # existing namespaces in which the `kubernetes` provider may create Pods
 
 agent:

@@ -151,7 +151,7 @@ impl<'a> Volumes<'a> {
             else {
                 return Err(format!(
                     "has the volume claim {claim}, whose volume Navarch cannot read (apply \
-                     deploy/kubernetes/scheduler.yaml)"
+                     deploy/kubernetes/scheduler.yaml, or set `rbac.volumes: true` in the Helm chart)"
                 ));
             };
             let terms = volume.spec.node_affinity.required.terms();

@@ -1,4 +1,15 @@
-{{- /* Without a mode, an upgrade creates no ResourceQuota that the installed release lacks. */}}
+{{- /* An upgrade needs no right that the installation did not need. */}}
+
+{{/* Whether the replicas may read volumes. Kubernetes lets a user grant only the rights that the user holds. */}}
+{{- define "navarch.readsVolumes" -}}
+{{- $setting := toString (dig "volumes" "auto" .Values.rbac) }}
+{{- if or (eq $setting "true") (and (eq $setting "auto") .Release.IsInstall) }}true
+{{- else if eq $setting "auto" }}
+  {{- $name := printf "%s:%s:scheduler" .Release.Namespace .Release.Name }}
+  {{- $role := lookup "rbac.authorization.k8s.io/v1" "ClusterRole" "" $name }}
+  {{- if or (not $role) (contains "persistentvolumes" (toJson $role.rules)) }}true{{ end }}
+{{- end }}
+{{- end }}
 
 {{/* Whether the release has a ResourceQuota. A namespace's admin may not write one, and other installers may not even read one. */}}
 {{- define "navarch.hasQuota" -}}

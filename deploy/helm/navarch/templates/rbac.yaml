@@ -44,8 +44,10 @@ rules:
   - {apiGroups: [""], resources: [events], verbs: [create]}
   {{- end }}
   {{- end }}
+  {{- if include "navarch.readsVolumes" . }}
   - {apiGroups: [""], resources: [persistentvolumes], verbs: [list, watch]}
   - {apiGroups: [storage.k8s.io], resources: [csinodes], verbs: [list, watch]}
+  {{- end }}
   - {apiGroups: [resource.k8s.io], resources: [resourceclaims, resourceslices, deviceclasses], verbs: [list, watch]}
   # Optional: the sizes of gangs, and the jobs that have no Pods yet.
   - {apiGroups: [scheduling.volcano.sh, scheduling.run.ai, scheduling.x-k8s.io], resources: [podgroups], verbs: [list, watch]}
