@@ -78,6 +78,11 @@ impl IdleCheck {
         excluded.map(|(id, job)| (id.clone(), job.backoff.reason.clone())).collect()
     }
 
+    /// Returns whether a node has been idle at least since `at_ms`.
+    pub fn has_idle_since(&self, at_ms: u64) -> bool {
+        self.idle_since_ms.values().any(|since_ms| *since_ms <= at_ms)
+    }
+
     /// Restarts the timers of how long nodes have been idle. Call this after a gap in polling the
     /// scheduler.
     pub fn interrupt(&mut self) {

@@ -218,9 +218,13 @@ impl PoolPass<'_> {
         // The end of a schedule's window is no fall in demand.
         let follows_load = !autoscalers.needs(spec).is_none()
             || spec.autoscaling.as_ref().is_some_and(needs_demand);
+        // A job that keeps returning without starting would restart the wait forever.
+        let is_wasting = matches!(
+            self.scheduler, SchedulerAnswer::Fresh(view) if view.long_idle.contains(&spec.name)
+        );
         subject
             .since_fall(least.as_ref(), self.now.fleet.as_ms())
-            .filter(|_| follows_load)
+            .filter(|_| follows_load && !is_wasting)
             .or(least)
     }
 }

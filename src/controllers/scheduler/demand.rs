@@ -1,6 +1,10 @@
 //! Computes how many machines each pool needs for its running and pending jobs.
 
-use std::{cmp::Reverse, collections::BTreeMap, time::Duration};
+use std::{
+    cmp::Reverse,
+    collections::{BTreeMap, BTreeSet},
+    time::Duration,
+};
 
 use navarch_fleet::{Cause, EventKind, FleetState, scales_by_demand};
 use navarch_proto::fleet::{
@@ -110,6 +114,17 @@ impl PoolMemories {
     /// Resets the nodes' idle timers after a failed scheduler poll.
     pub(super) fn interrupt(&mut self) {
         self.attempts.values_mut().for_each(|one| one.check.interrupt());
+    }
+
+    /// Returns the pools with a machine that has been idle for twice their scale-down cooldown.
+    pub(super) fn long_idle(&self, fleet: &FleetState, now_ms: u64) -> BTreeSet<String> {
+        let name = |(name, attempts): (&String, &Attempts)| {
+            let spec = fleet.pool_spec(name).filter(|spec| scales_by_demand(spec))?;
+            let delay_ms = spec.scale_down_cooldown_ms.unwrap_or(spec.cooldown_ms);
+            let at_ms = now_ms.checked_sub(delay_ms.saturating_mul(2))?;
+            attempts.check.has_idle_since(at_ms).then(|| name.clone())
+        };
+        self.attempts.iter().filter_map(name).collect()
     }
 
     /// Checks whether machines that seem unused have run jobs between two polls.

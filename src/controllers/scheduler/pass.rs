@@ -233,6 +233,7 @@ impl Pass {
         view.note_occupied(fleet, &self.schedulers);
         view.demands =
             self.memory.pools.assess(fleet, &self.spec, &view, scheduler.placement_time());
+        view.long_idle = self.memory.pools.long_idle(fleet, at_ms);
         let view = Arc::new(view);
         self.memory.moves.compare(&view);
         view

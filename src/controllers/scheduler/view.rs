@@ -102,6 +102,8 @@ pub(crate) struct SchedulerView {
     pub(super) largest_leaving: u32,
     /// The IDs of the draining nodes for whose replicas this poll has looked for room.
     pub(super) room_assessed: BTreeSet<String>,
+    /// The pools with a machine that has been idle for twice their scale-down cooldown.
+    pub(crate) long_idle: BTreeSet<String>,
     /// The job demand of each pool that autoscales on scheduler demand, by pool name.
     pub(crate) demands: BTreeMap<String, PoolDemand>,
 }

@@ -3452,3 +3452,27 @@ events: [
   {at: 2401, target: 24, fault: {kind: notice, notice: reclaim, lead: 120, withdrawn_after: null}},
   {at: 4198, target: 24, command: {kind: rollout, action: upgrade, max_unavailable: 4, max_surge: null, deadline: 300}},
   ]
+---
+# a cloud repairs the host of a machine that has just been power-cycled
+seed: 1200000181
+level: 5
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 50, shared_nodes: true, job_gap: 3600, pools: [{min_nodes: 1, nodes: 5, max_nodes: 6, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}, {min_nodes: 3, nodes: 5, max_nodes: 5, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], site: {boot_minutes: 16, zones: [2, 5, 30], falls_back: false}}
+events: [
+  {at: 980, target: 29, command: {kind: scheduler-cordon, lasts: 2700, work: firmware-update}},
+  {at: 1340, target: 29, fault: {kind: xid, code: 54, fixed_by: repair-host}},
+  {at: 1440, target: 29, fault: {kind: endless-job}},
+  {at: 1460, target: 29, command: {kind: scheduler-cordon, lasts: 1200, work: driver-upgrade}},
+  {at: 2564, target: 17, fault: {kind: power-cycle}},
+  {at: 3464, target: 17, fault: {kind: power-cycle}},
+  ]
+---
+# a job that keeps returning within the scale-down cooldown keeps no idle machines
+seed: 1200000299
+level: 5
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 0, strict_resets: true, job_gap: 3600, pools: [{min_nodes: 1, nodes: 10, max_nodes: 12, spares: 0, auto_replace: true, repairs: [reboot], preflight: null, reserved: false, autoscaling: demand, at_once_percent: 50, per_hour_percent: 50, has_cost_budget: true, drain_deadline: null}], site: {boot_minutes: 5, zones: [2, 12], falls_back: false, single_zone: true}, rack_size: 5}
+events: [
+  {at: 2574, target: 0, fault: {kind: gang, nodes: 5, lasts: 57600, returns_every: 480}},
+  {at: 3232, target: 0, fault: {kind: jobs, count: 3}},
+  ]

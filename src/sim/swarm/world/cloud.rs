@@ -234,14 +234,15 @@ impl Provider for SharedWorld {
 
     async fn repair_host(&self, id: &str, _: &HostFault, _: u64) -> Result<Restart, ProviderError> {
         let mut world = self.lock();
-        let is_down = |number: usize| world.machines[number].up_at > world.now;
-        match world.number_of(id).is_some_and(is_down) {
+        let is_in_repair = |number: usize| world.machines[number].host_repair_until > world.now;
+        match world.number_of(id).is_some_and(is_in_repair) {
             true => Ok(Restart::Begun),
             false => {
                 // The boot of a machine that was silent already is no evidence of this repair.
                 let (now, number) = (world.now, world.number_of(id));
                 if let Some(one) = number.map(|number| &mut world.machines[number]) {
                     one.is_fixed_unseen |= !one.has_live_agent(now) && !one.faults.is_empty();
+                    one.host_repair_until = now + 20 * MINUTE;
                 }
                 world.reboot(id, Act::Repair(Remedy::RepairHost), 20 * MINUTE)
             }

@@ -54,6 +54,8 @@ pub(crate) struct Machine {
     pub(crate) has_blind_agent: bool,
     pub(crate) agent_dead_until: u64,
     pub(crate) agent_busy_until: u64,
+    /// When the cloud's repair of the host ends. A repeated request does nothing until then.
+    pub(crate) host_repair_until: u64,
     pub(crate) disk_full_until: u64,
     pub(crate) is_registered: bool,
     pub(crate) first_registered_at: Option<u64>,
