@@ -23,6 +23,7 @@ pub(super) async fn seed(
 /// group has one, only logs a warning when it differs from `spec`.
 async fn propose(store: FleetStore, spec: FleetSpec, replica: String) {
     let author = Author::caller(format!("replica:{replica}"));
+    let mut has_waited = false;
     loop {
         let mut views = store.views();
         let mut leadership_states = store.leadership_states();
@@ -43,8 +44,17 @@ async fn propose(store: FleetStore, spec: FleetSpec, replica: String) {
             let spec = Some(spec.clone());
             let apply =
                 ApplyFleetSpec { spec, only_if_unset: true, force: false, ..Default::default() };
+            let apply = Kind::ApplyFleetSpec(apply);
+            // A new group reaches the highest feature level once all of its replicas have answered.
+            if let Err(error) = store.check_level(&apply).await {
+                if !std::mem::replace(&mut has_waited, true) {
+                    tracing::info!(%error, "the initial configuration waits for its feature level");
+                }
+                store.clock().sleep(SEED_RETRY).await;
+                continue;
+            }
             let deadline = store.clock().now() + SEED_TIMEOUT;
-            let proposed = store.propose(Kind::ApplyFleetSpec(apply), &author, deadline).await;
+            let proposed = store.propose(apply, &author, deadline).await;
             match proposed {
                 Ok(_) => return,
                 Err(ProposeError::Rejected { rejection, .. }) => {
