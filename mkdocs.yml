@@ -33,6 +33,7 @@ nav:
       - Scaling: scaling.md
       - On call: on-call.md
       - Planned maintenance: maintenance.md
+      - Send a machine back: send-back.md
       - Upgrade: upgrade.md
   - Reference:
       - Setup:

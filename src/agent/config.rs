@@ -83,6 +83,7 @@ impl AgentConfig {
     pub(super) fn all_labels(&self) -> BTreeMap<String, String> {
         let mut labels = self.labels.clone();
         let repairs = RepairAction::ALL.map(RepairAction::name).into_iter();
+        let repairs = repairs.filter(|name| RepairAction::of_diagnostic(name).is_some());
         let allowed: Vec<_> = repairs.filter(|name| self.diagnostics.contains_key(*name)).collect();
         if !allowed.is_empty() {
             labels.insert(REPAIR_LABEL.to_owned(), allowed.join(","));
@@ -93,7 +94,7 @@ impl AgentConfig {
         let names = self.diagnostics.keys().map(String::as_str);
         let programs: Vec<_> = names
             .filter(|name| {
-                RepairAction::named(name).is_none() && *name != super::repair::RESET_ONE_GPU
+                RepairAction::of_diagnostic(name).is_none() && *name != super::repair::RESET_ONE_GPU
             })
             .collect();
         let version = env!("CARGO_PKG_VERSION").to_owned();

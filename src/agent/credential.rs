@@ -14,7 +14,6 @@ use super::{AgentError, secret_files::SecretFiles};
 /// The credential that the agent uses for its calls to the control plane.
 pub(super) struct Credential {
     base: Client,
-    /// The node ID, percent-encoded.
     node_id: String,
     node_secret: Option<SecretState>,
 }
@@ -42,8 +41,7 @@ impl Credential {
         node_id: &str,
         folder: Option<&Path>,
     ) -> Result<Self, AgentError> {
-        let node_id = utf8_percent_encode(node_id, NON_ALPHANUMERIC).to_string();
-        let mut credential = Self { base, node_id, node_secret: None };
+        let mut credential = Self { base, node_id: node_id.to_owned(), node_secret: None };
         if let Some(folder) = folder {
             let unusable = |source| AgentError::StateDir { path: folder.to_owned(), source };
             let files = SecretFiles::new(folder);
@@ -61,8 +59,8 @@ impl Credential {
     }
 
     fn with_secret(&self, secret: String, is_accepted: bool) -> io::Result<NodeSecret> {
-        let token = SecretString::from(format!("nvn_{secret}_{}", self.node_id));
-        let client = self.base.with_token(&token).map_err(io::Error::other)?;
+        let client =
+            self.base.with_token(&token(&secret, &self.node_id)).map_err(io::Error::other)?;
         Ok(NodeSecret { client, hash: hash(&secret), secret, is_accepted })
     }
 
@@ -162,6 +160,19 @@ impl SecretState {
     fn write(&self, change: impl FnOnce(&mut NodeSecret)) {
         change(&mut self.current.lock());
     }
+}
+
+fn token(secret: &str, node_id: &str) -> SecretString {
+    format!("nvn_{secret}_{}", utf8_percent_encode(node_id, NON_ALPHANUMERIC)).into()
+}
+
+/// Returns the token of the agent whose state directory is `folder`, if its node has a secret.
+///
+/// # Errors
+///
+/// Fails if the secret's file cannot be read.
+pub fn node_token(folder: &Path, node_id: &str) -> io::Result<Option<SecretString>> {
+    Ok(SecretFiles::new(folder).accepted()?.map(|secret| token(&secret, node_id)))
 }
 
 fn hash(secret: &str) -> Vec<u8> {

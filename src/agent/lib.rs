@@ -79,6 +79,7 @@ mod state_dir;
 mod system;
 
 pub use config::{AgentConfig, client_options};
+pub use credential::node_token;
 pub use diagnostic::{BadDiagnostic, Diagnostic};
 pub use error::AgentError;
 pub use machine::{BmcAccess, MachineOptions, MachineReport, check_once};

@@ -58,7 +58,7 @@ pub(super) async fn check_gpus(shared: &Shared, command: &NodeCommand) -> Outcom
 pub(super) fn of(command: &NodeCommand) -> Option<RepairAction> {
     let name = command.parameters.get("name")?;
     (command.r#type() == NodeCommandType::RunDiagnostic)
-        .then(|| RepairAction::named(name))
+        .then(|| RepairAction::of_diagnostic(name))
         .flatten()
 }
 

@@ -39,6 +39,11 @@ impl SecretFiles {
         self.make(OFFERED).map(|secret| (secret, false))
     }
 
+    /// Returns the secret that the control plane has accepted.
+    pub(super) fn accepted(&self) -> io::Result<Option<String>> {
+        self.read(ACCEPTED)
+    }
+
     /// Marks the secret that the agent offered at registration as accepted, by renaming its file.
     pub(super) fn keep_offered(&self) -> io::Result<()> {
         match fs::rename(self.0.join(OFFERED), self.0.join(ACCEPTED)) {

@@ -24,6 +24,7 @@ pub use plan::{
     permission::{Permission, dead_work_permission, deadline_advice, permissions},
     remedy::Remedy,
     step_results::awaits_only_scheduler,
+    untested::{test_obstacle, test_wait},
 };
 pub use problem::{
     acknowledged::{named_problems, plan_acknowledgment},
@@ -35,6 +36,7 @@ pub use problem::{
 };
 pub use report::{
     forecast::forecast,
+    hardware::{node_record, ranked_suspects},
     incident_text,
     reliability::{ReliabilityGroup, reliability},
     suspects::suspects,

@@ -67,6 +67,7 @@ impl LocalApi {
         pause_pool(PausePoolRequest) -> PausePoolResponse;
         pause_rollout(PauseRolloutRequest) -> PauseRolloutResponse;
         repair_node(RepairNodeRequest) -> RepairNodeResponse;
+        report_fault(ReportFaultRequest) -> ReportFaultResponse;
         resume_rollout(ResumeRolloutRequest) -> ResumeRolloutResponse;
         retry_operation(RetryOperationRequest) -> RetryOperationResponse;
         scale_pool(ScalePoolRequest) -> ScalePoolResponse;

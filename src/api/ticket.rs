@@ -110,12 +110,23 @@ impl Ticket {
         gpus
     }
 
+    /// Returns the GPU that has taken this one's slot during the incident.
+    fn successor(&self, gpu: &GpuInfo) -> Option<&str> {
+        let parts = &self.incident.parts;
+        let own = parts.iter().find(|one| one.old == gpu.serial_number || one.old == gpu.uuid)?;
+        let last = parts.iter().rfind(|one| one.slot == own.slot)?;
+        Some(known(&last.new).unwrap_or("an unknown GPU"))
+    }
+
     /// Returns the ticket as plain text.
     pub fn text(&self) -> String {
         let incident = &self.incident;
         let end = incident.ended_at.map(|at| format!("{} ({})", time(at), incident.resolution));
-        let mut lines =
-            vec![format!("Subject: {} on {}", incident_text::fault(incident), self.resource())];
+        let fault = match incident_text::fault(incident) {
+            name if name == "reported" => "hardware fault".to_owned(),
+            name => name,
+        };
+        let mut lines = vec![format!("Subject: {fault} on {}", self.resource())];
         let mut facts = vec![
             ("Category", incident.class.clone()),
             ("Description", incident.description.clone()),
@@ -135,7 +146,9 @@ impl Ticket {
         lines.extend(section("Machine", machine));
         for gpu in self.gpus() {
             let facts = identity(gpu).map(|(_, label, value)| (label, value.to_owned()));
-            lines.extend(section(&format!("GPU {}", gpu.index), facts.into()));
+            let mut facts = Vec::from(facts);
+            facts.extend(self.successor(gpu).map(|new| ("Since exchanged for", new.to_owned())));
+            lines.extend(section(&format!("GPU {}", gpu.index), facts));
         }
         lines.extend(section("Timeline", Vec::new()));
         let timeline = incident_text::timeline(incident).into_iter();
@@ -154,7 +167,8 @@ impl Ticket {
         let incident = &self.incident;
         let gpus = self.gpus().into_iter().map(|gpu| {
             let fields = identity(gpu).map(|(key, _, value)| (key, json!(value)));
-            Value::from_iter(fields.into_iter().chain([("index", json!(gpu.index))]))
+            let slot = [("index", json!(gpu.index)), ("exchanged_for", json!(self.successor(gpu)))];
+            Value::from_iter(fields.into_iter().chain(slot))
         });
         let earlier = self.earlier.iter().map(|one| {
             json!({

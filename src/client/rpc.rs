@@ -80,6 +80,7 @@ methods! {
         ListTokens(ListTokensRequest) -> ListTokensResponse: false, false;
         GetGpuHistory(GetGpuHistoryRequest) -> GetGpuHistoryResponse: false, false;
         RepairNode(RepairNodeRequest) -> RepairNodeResponse: true, false;
+        ReportFault(ReportFaultRequest) -> ReportFaultResponse: true, false;
         ListIncidents(ListIncidentsRequest) -> ListIncidentsResponse: false, false;
         GetIncident(GetIncidentRequest) -> GetIncidentResponse: false, false;
         AnnotateIncident(AnnotateIncidentRequest) -> AnnotateIncidentResponse: true, false;

@@ -23,6 +23,8 @@ use crate::{
 pub struct ExtraConfig {
     /// The settings for scheduled snapshots, if they are configured.
     pub backup: Option<BackupConfig>,
+    /// The value of `server.restart_command`.
+    pub restart_command: Vec<String>,
     /// The callers that the replica admits, and where secrets may travel unencrypted.
     pub access: AccessConfig,
     /// The path in `cluster.join_key`.
@@ -75,10 +77,12 @@ impl ExtraConfig {
     /// Adds the settings of `other`. Of two rules for access, the stricter one applies.
     #[must_use]
     pub fn or(self, other: Self) -> Self {
+        let has_command = !self.restart_command.is_empty();
         let has_secrets = self.secrets != SecretRules::default();
         Self {
             access: self.access.or(other.access),
             backup: self.backup.or(other.backup),
+            restart_command: if has_command { self.restart_command } else { other.restart_command },
             join_key: self.join_key.or(other.join_key),
             auto_rejoin: self.auto_rejoin || other.auto_rejoin,
             secrets: if has_secrets { self.secrets } else { other.secrets },

@@ -20,10 +20,10 @@ keys! {
         unhealthy_after: whole(1..=1_000) => unhealthy_after;
         /// Whether unhealthy machines are repaired and replaced. Default: `true`.
         auto_replace: flag().keeps_zero() => auto_replace;
-        /// The allowed repairs. The agents must allow resets and reboots. Default: `[reset-gpu,
-        /// reboot, replace]` with `auto_replace`.
-        repair: texts().kind("list of reset-gpu,reboot,repair-host,replace").valid(check_repairs)
-            => repair;
+        /// The allowed repairs. The agents must allow resets and reboots. Default with
+        /// `auto_replace`: `[reset-gpu, reboot, replace]`, and `restart` for physical machines.
+        repair: texts().kind("list of reset-gpu,reboot,restart,repair-host,replace")
+            .valid(check_repairs) => repair;
         /// How long `repair-host` may take. Default: `24h`.
         host_repair_timeout: duration() => host_repair_timeout_ms;
         /// A diagnostic that a new machine must pass before it accepts work, or `""` for none.
@@ -99,7 +99,7 @@ mod tests {
 
     #[test]
     fn only_auto_replace_or_a_repair_list_turns_repairs_off() {
-        const ALL: &str = "reset-gpu reboot repair-host replace";
+        const ALL: &str = "reset-gpu reboot restart repair-host replace";
         for (of_defaults, of_pool, expected) in [
             ("", "preflight: check-gpus", ALL),
             ("unhealthy_after: 3", "checks: {clock: {action: off}}", ALL),

@@ -197,6 +197,7 @@ fn read_section(file: &Section<'_>, folder: &Path) -> Parts {
     let backup = server.as_ref().zip(values.backup);
     let extra = ExtraConfig {
         backup: backup.and_then(|(at, one)| backup::resolve(at, one, folder, &replica.data_dir)),
+        restart_command: values.restart_command,
         access: values.access,
         join_key: join_key.map(|name| folder.join(name)),
         auto_rejoin,

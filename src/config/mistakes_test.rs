@@ -89,8 +89,8 @@ pub(super) const BASE: &str = "provider: f\ninstance_type: t\nmax_nodes: 8\n";
     "server.maintenance_limit: must be greater than zero"
 )]
 #[case::unknown_standalone_repair(
-    "server: {standalone_repair: [reboot, restart]}",
-    "server.standalone_repair: unknown repair `restart`; valid repairs are `reset-gpu` and `reboot`"
+    "server: {standalone_repair: [reboot, restore]}",
+    "server.standalone_repair: unknown repair `restore`; valid repairs are `reset-gpu` and `reboot`"
 )]
 #[case::standalone_replacement(
     "server: {standalone_repair: [replace]}",

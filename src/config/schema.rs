@@ -27,6 +27,7 @@ use crate::{
         metrics::{METRICS, PROMETHEUS, QUERIES},
         providers::POOL_PROVIDER,
         replace::REPLACE_WEBHOOK,
+        restart::BMC,
         spares::SPARES,
     },
     provider::{
@@ -57,7 +58,7 @@ pub fn json_schema() -> Value {
         BOOT_DISK LAUNCH LAUNCH_TEMPLATE NETWORK_CARD PROVIDER HOST POOL POOL_PROVIDER SPARES
         AUTOSCALING SCHEDULE_WINDOW METRICS PROMETHEUS QUERIES BUDGET HEALTH EXPECT PORTS CHECK
         CUSTOM_CHECK ACTIVE_CHECK TOPOLOGY WORKLOAD MAINTENANCE_WINDOW DRIFT POOL_DEFAULTS
-        POOL_SCHEDULER EXTERNAL REPLACE_WEBHOOK
+        POOL_SCHEDULER EXTERNAL REPLACE_WEBHOOK BMC
     }
     // An external pool needs none of the keys that other pools require.
     let pool = &mut blocks[POOL.name];

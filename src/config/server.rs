@@ -48,6 +48,7 @@ pub(crate) struct Server {
     pub(crate) policy_yaml: String,
     pub(crate) port: ApiPort,
     pub(crate) backup: Option<Backup>,
+    pub(crate) restart_command: Vec<String>,
     pub(crate) access: AccessConfig,
     pub(crate) secrets: SecretRules,
 }
@@ -110,6 +111,9 @@ keys! {
         breaker: BREAKER.nested() => settings;
         /// Local. Scheduled backups.
         backup: BACKUP.optional().local() => backup;
+        /// Local. A program and its arguments that power-cycle a machine of a pool with
+        /// `external.restart: command`. The node's ID is appended.
+        restart_command: texts().valid(check_restart_command).key().local() => restart_command;
         /// Local, or `NAVARCH_REQUIRE_TOKEN`. With `true`, requests need a token even without
         /// `NAVARCH_AUTH_TOKEN`. With `false` and without that variable, every caller is an admin.
         /// Default: without that variable, only this machine may call.
@@ -176,6 +180,11 @@ fn check_lead(lead_ms: &u64) -> Result<(), String> {
          least `{min}`, or omit the key to use the default"
     );
     require(*lead_ms >= MIN_INTERRUPTION_LEAD_MS, message)
+}
+
+fn check_restart_command(command: &[String]) -> Result<(), String> {
+    let message = "needs the absolute path of a program, such as `[/usr/local/bin/power-cycle]`";
+    require(command.first().is_some_and(|program| program.starts_with('/')), message)
 }
 
 fn standalone_repairs(server: &Section<'_>, key: &str) -> Option<Vec<String>> {

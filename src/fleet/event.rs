@@ -74,6 +74,8 @@ event_kinds! {
     NodeUnjoined = "node-unjoined";
     /// A node's reported health changed (`health`), or a fault was set or cleared (`latched`).
     NodeHealthChanged = "node-health-changed";
+    /// An operator or a site's script reported a fault, of one `gpu` or of the machine.
+    NodeFaultReported = "node-fault-reported";
     /// A node was cordoned and accepts no new work.
     NodeCordoned = "node-cordoned";
     /// A node was uncordoned and accepts work again.

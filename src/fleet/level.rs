@@ -12,7 +12,8 @@ use navarch_proto::{
 };
 
 use crate::{
-    instance::machine_settings::LAUNCH_OPTIONS, replay::feature::Feature, state::FleetState,
+    instance::machine_settings::LAUNCH_OPTIONS, operation::repair_action::RepairAction,
+    replay::feature::Feature, state::FleetState,
 };
 
 /// The lowest feature level that this build can apply.
@@ -96,6 +97,16 @@ fn kind_level(kind: &Kind) -> u32 {
         | Kind::HoldScaleDown(_)
         | Kind::ReserveSpare(_)
         | Kind::ActivateSpare(_) => 1,
+        // These name their repair in a text, which cannot state a level.
+        Kind::CreateOperation(one) if one.action == RepairAction::Restart.name() => 5,
+        Kind::StartRollout(one)
+            if one
+                .spec
+                .as_ref()
+                .is_some_and(|spec| spec.action == RepairAction::Restart.name()) =>
+        {
+            5
+        }
         Kind::RecordBoot(_)
         | Kind::RecordMachineEnd(_)
         | Kind::RecordPoolDemand(_)
@@ -124,7 +135,7 @@ fn kind_level(kind: &Kind) -> u32 {
         Kind::AcknowledgeProblem(_) | Kind::EndAcknowledgments(_) => 4,
         Kind::ChangeOperations(_) | Kind::WithdrawTermination(_) => 4,
         Kind::RecordAct(_) | Kind::RecordListings(_) | Kind::ConfirmNode(_) => 5,
-        Kind::RecordClaims(_) | Kind::RecordSchedulerLabels(_) => 5,
+        Kind::RecordClaims(_) | Kind::RecordSchedulerLabels(_) | Kind::ReportFault(_) => 5,
     }
 }
 

@@ -82,7 +82,7 @@ pub use audit::is_audited;
 pub use breaker::model::{
     Breaker, BreakerCounts, BreakerKey, BreakerOverride, BreakerScope, BreakerTrip, Zone,
 };
-pub use check::queries::{ACTIVE_CHECKS_LABEL, sweep_name};
+pub use check::queries::{ACTIVE_CHECKS_LABEL, CheckRole, sweep_name};
 pub use codec::{envelope::ENVELOPE_FORMAT, record::SnapshotError, snapshot::SNAPSHOT_FORMAT};
 #[doc(hidden)]
 pub use cost::prices::{
@@ -97,7 +97,7 @@ pub use group::adoption::Adoption;
 #[doc(hidden)]
 pub use health::model::verdict_word;
 pub use health::{
-    condition::{Condition, ConditionClass, ConditionSource, NEAR_MS},
+    condition::{Condition, ConditionClass, ConditionSource, NEAR_MS, TEST_RULES},
     gpu_driver::{EARLIER_GPUS_LABEL, REPAIR_WAIT_LABEL},
     gpu_record::{GpuIncident, GpuRecord},
     model::{GPU_DRIVER_CHECK, Health, HealthFinding},
@@ -113,7 +113,7 @@ pub use ids::{
 pub use incident::evidence::{EVIDENCE_LABEL, EVIDENCE_UPLOAD};
 pub use incident::{
     ledger::{Account, Entry as LedgerEntry, Ledger, PRICE_UNITS},
-    model::{IncidentClass, IncidentId, OUTAGE_BUCKETS_SECONDS, RepairOutcome},
+    model::{IncidentClass, IncidentId, OUTAGE_BUCKETS_SECONDS, RepairOutcome, TestResult},
     table::{IncidentTable, Stored as StoredIncident},
 };
 pub use instance::{
@@ -148,7 +148,7 @@ pub use operation::{
     projection::DRAIN_LIMIT_MS,
     repair_action::RepairAction,
     repairs::{AT_DEADLINE, REPAIR_LABEL},
-    restarts::BY_PROVIDER,
+    restarts::{BY_PROVIDER, NO_POWER_SWITCH, RestartMethod},
     transition::Transition,
 };
 pub use outcome::{Applied, ApplyFault};

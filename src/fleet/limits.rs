@@ -204,6 +204,8 @@ pub const MAX_DAILY_INCIDENTS: usize = 10;
 pub const MAX_INCIDENT_FAULTS: usize = 16;
 /// Maximum repairs that one incident lists.
 pub const MAX_INCIDENT_REPAIRS: usize = 16;
+/// The exchanged parts that one incident lists.
+pub const MAX_INCIDENT_PARTS: usize = 32;
 /// Maximum notes of one incident.
 pub const MAX_INCIDENT_NOTES: usize = 20;
 /// Maximum job records of all incidents, in addition to [`MAX_JOB_RECORDS`].

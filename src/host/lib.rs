@@ -40,6 +40,7 @@ pub mod planted;
 mod program;
 mod resolver;
 mod shared_rng;
+mod site_command;
 mod spawner;
 mod supervisor;
 mod unvectored;
@@ -57,6 +58,7 @@ pub use network::{Acceptor, ByteStream, Detached, Network, ServerSocket, Stream,
 pub use parking_lot::{Mutex, MutexGuard};
 pub use program::{ProgramEnd, run_program, run_program_with_input};
 pub use shared_rng::SharedRng;
+pub use site_command::run_site_command;
 pub use spawner::{Spawner, SystemSpawner, TaskHandle};
 pub use unvectored::Unvectored;
 

@@ -40,6 +40,8 @@ pub mod join_key;
 pub mod labels;
 #[doc(hidden)]
 pub mod launch;
+pub mod power;
+mod redfish;
 pub mod registry;
 pub mod selection;
 

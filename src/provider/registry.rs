@@ -157,7 +157,7 @@ fn build_lambda(
 }
 
 /// Returns the `User-Agent` value for requests to clouds.
-fn user_agent(replica: &str) -> String {
+pub(crate) fn user_agent(replica: &str) -> String {
     format!("navarch/{} ({})", env!("CARGO_PKG_VERSION"), header_safe(replica))
 }
 

@@ -148,7 +148,7 @@ fn short(text: &str) -> &str {
 fn action(request: &StartRolloutRequest) -> Result<(&str, &str), RequestError> {
     let given = short(&request.action);
     match given.strip_prefix("run:") {
-        Some(name) if RepairAction::named(name).is_some() => {
+        Some(name) if RepairAction::of_diagnostic(name).is_some() => {
             Err(Invalid(format!("{name} is a built-in action; use --action {name}")))
         }
         Some(name) if ["", AWAIT_IDLE].contains(&name) || name.len() > MAX_ID_BYTES => {
@@ -159,7 +159,7 @@ fn action(request: &StartRolloutRequest) -> Result<(&str, &str), RequestError> {
         }
         Some(name) => Ok((Step::Run.name(), name)),
         None if RepairAction::named(given).is_none() => Err(Invalid(format!(
-            "{given:?} is not an action; use replace, reboot, reset-gpu, repair-host or run:NAME"
+            "{given:?} is not an action; use replace, reboot, reset-gpu, restart, repair-host or run:NAME"
         ))),
         None if request.then_reboot => Err(Invalid(format!(
             "--then works only with --action run:NAME, not with {given}; remove --then"

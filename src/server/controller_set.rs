@@ -7,7 +7,7 @@ use navarch_controllers::{
 };
 use navarch_host::Clock;
 use navarch_notify::{AlertWebhook, Environment, NotificationTargets, Notifier, NotifyError};
-use navarch_provider::{CallCounts, registry::BuildContext};
+use navarch_provider::{CallCounts, power::SitePower, registry::BuildContext};
 use navarch_scaling::{Autoscalers, metrics_source::Sources};
 use navarch_scheduler::SchedulerError;
 use navarch_store::{FleetStore, leader::ControllerSet, liveness::Liveness};
@@ -66,9 +66,12 @@ pub(super) fn make(
             // known.
             let group_id = replica.status().cluster_id.unwrap_or_default();
             let cluster_id = store.view().fleet.cluster_id(&group_id).to_owned();
+            let power =
+                SitePower::new(&context, plugins.extra.restart_command.clone(), rules.clone());
             let build = providers::build(context, rules.clone());
             let earlier_backup = super::backup::earlier_backup(replica.clone(), &cluster_id);
             let providers = Providers::built_by(build, cluster_id, clock.clone())
+                .with_power(Arc::new(power))
                 .minding_earlier_clusters(earlier_backup);
             let ssh = providers::ssh(&own, &data_dir, &replica, &clock);
             let providers = providers.with_ssh(ssh).delivering(delivery.clone());

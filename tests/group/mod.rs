@@ -34,6 +34,7 @@ mod quiet_fleet;
 mod recovery;
 mod redundancy;
 mod released;
+mod reported_faults;
 mod restore;
 mod roles;
 mod safe_defaults;

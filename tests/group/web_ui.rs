@@ -74,7 +74,7 @@ async fn web_ui_rejects_a_form_submission_that_specifies_no_action() {
     }
     // Pressing Enter in a form activates its first button.
     let forms: Vec<_> = page.split("<form class=\"stack\"").skip(1).collect();
-    assert_eq!(forms.len(), 1, "a standalone node cannot be replaced: {page}");
+    assert_eq!(forms.len(), 2, "a standalone node can be cordoned and reported: {page}");
     for form in forms {
         let default = form.split("<button").nth(1).unwrap().split('>').next().unwrap();
         assert!(default.contains(r#"formmethod="dialog""#), "{default}");

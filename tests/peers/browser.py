@@ -207,7 +207,7 @@ def enter_in_a_field_changes_nothing(browser: Browser, group: Group) -> None:
         browser.devtools("Emulation.setScriptExecutionDisabled", value=without_script)
         for node in (healthy, broken):
             browser.go(group.url(1, f"/ui/node?id={node}"))
-            press_enter_in_each_field(browser, ["#act"])
+            press_enter_in_each_field(browser, ["#act", "#report-fault"])
             browser.click("#repairs [href$=replace]")
             press_enter_in_each_field(browser, ["#repair"])
         browser.go(group.url(1, f"/ui/node?id={broken}"))
@@ -287,7 +287,7 @@ def ui_passes_accessibility_checks(browser: Browser, group: Group) -> None:
     for scheme in ("light", "dark"):
         browser.devtools("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": scheme}])
         for path in ("/ui/", f"/ui/node?id={node}", "/ui/pool?name=training", "/ui/journal", "/ui/replicas", "/ui/sign-in",
-                     "/ui/nodes", "/ui/operations", "/ui/config"):
+                     "/ui/reliability?by=node", "/ui/nodes", "/ui/operations", "/ui/config"):
             browser.go(group.url(1, path))
             violations += [f"{scheme} {path}: {one}" for one in accessibility_violations(browser)]
     assert not violations, "\n".join(violations)
@@ -391,7 +391,7 @@ def healthy_fleet_shows_no_problems_and_observe_mode_offers_no_action(browser: B
     report_xid(group, "gpu-9", 79)
     browser.go(f"{group.url}/ui/node?id=gpu-9")
     wait_for("the remedy", lambda: "pools.watched.mode: repair" in browser.text("#state"), browser.text)
-    assert browser.run("return [...document.querySelectorAll('main :is(button[name], .button)')].map(one => one.innerText)") == ["Clear faults…"]
+    assert browser.run("return [...document.querySelectorAll('main :is(button[name], .button)')].map(one => one.innerText)") == ["Clear faults…", "Report the fault"]
     assert browser.text().count("in a test") == browser.text("#head").count("mode: repair") == 1, browser.text()
     check_layout(browser, "node-observed")
 
@@ -478,6 +478,27 @@ def remedy_button_previews_the_repair(browser: Browser, group: DevGroup) -> None
     group.wait(f"operation list --all --node {node}", "operator")
 
 
+def reported_fault_leads_to_the_table_of_losses(browser: Browser, group: DevGroup) -> None:
+    reason = "<img src=x onerror=alert(4)> wrong values"
+    browser.go(f"{group.url}/ui/node?id=gpu-4")
+    browser.focus("#report [name=reason]")
+    browser.press(reason + ENTER)
+    browser.click("#report [name=gpu] option[value='1']")
+    browser.click("#report [name=sure]")
+    browser.click("[value=report]")
+    wait_for("the fault", lambda: f"GPU 1 was reported as faulty: {reason}" in browser.text("#state"), browser.text)
+    assert "reported" in browser.text("#record") and not browser.run("return document.querySelector('main img')"), browser.text()
+    assert browser.text("#gpus .hot th") == "1", browser.text("#gpus")
+    check_layout(browser, "node-reported")
+    for group_by in ("node", "gpu", "rack"):
+        browser.go(f"{group.url}/ui/reliability?hours=1&by={group_by}")
+        assert "reported" in browser.text("#rows"), browser.text()
+        check_layout(browser, f"reliability-by-{group_by}")
+    sign_in(browser, group, group.token("guest --role viewer"))
+    browser.go(f"{group.url}/ui/node?id=gpu-4")
+    assert browser.text("#record") and not browser.run("return document.querySelector('#report')"), "a viewer is offered a report"
+
+
 def save_screenshot(browser: Browser, name: str) -> None:
     """Saves a screenshot of the current page, if screenshots were requested."""
     if len(sys.argv) > 1:
@@ -496,6 +517,7 @@ def on_call() -> None:
         checks = [
             healthy_fleet_shows_no_problems_and_observe_mode_offers_no_action, recurring_fault_leads_to_a_ticket_with_its_history,
             remedy_button_previews_the_repair, problems_come_first_and_say_each_fault_once, pool_token_acknowledges_only_its_own_problems,
+            reported_fault_leads_to_the_table_of_losses,
         ]
         for check in checks:
             check(browser, group)

@@ -29,9 +29,9 @@ SYSTEMS, BOARD, HOST, PASSWORD = "/redfish/v1/Systems", "HGX_Baseboard_0", "Syst
 
 
 class Bmc:
-    """An emulator whose systems are all powered off at first."""
+    """An emulator whose systems all have the state `power` at first."""
 
-    def __init__(self, programs: Programs, name: str, *systems: str) -> None:
+    def __init__(self, programs: Programs, name: str, *systems: str, power: str = "Off") -> None:
         port, folder = free_port(), programs.folder / name
         self.url, self.certificate, self.log = f"https://127.0.0.1:{port}", folder / "cert", folder.with_suffix(".log")
         folder.mkdir()
@@ -41,7 +41,7 @@ class Bmc:
         settings = {
             "LISTEN_IP": "127.0.0.1", "LISTEN_PORT": port, "SSL_CERT": str(self.certificate), "SSL_KEY": f"{folder}/key",
             "AUTH_FILE": f"{folder}/users", "STATE_DIR": str(folder),
-            "FAKE_SYSTEMS": [{"uuid": one, "name": one, "power_state": "Off", "nics": []} for one in systems],
+            "FAKE_SYSTEMS": [{"uuid": one, "name": one, "power_state": power, "nics": []} for one in systems],
         }
         (folder / "config").write_text("".join(f"SUSHY_EMULATOR_{key} = {value!r}\n" for key, value in settings.items()))
         emulator = str(pathlib.Path(sys.executable).with_name("sushy-emulator"))

@@ -115,6 +115,8 @@ class Group:
 
     has_defaults = False
     """Whether the intervals are Navarch's defaults, instead of shorter ones."""
+    restart_command: tuple[str, ...] = ()
+    """The replicas' `server.restart_command`."""
 
     def __init__(self, programs: Programs, cloud: str, autoscale_interval: str | None = "1s", build: str = PROGRAM) -> None:
         """An `autoscale_interval` of None selects Navarch's default. The replicas run the binary `build`."""
@@ -129,9 +131,10 @@ class Group:
     def file(self, name: str, replica: str, pools: dict[str, Any]) -> str:
         intervals = {"heartbeat_interval": "5s", "heartbeat_timeout": "90s", "health_check_interval": "5s"}
         timings = {"heartbeat": "250ms", "election_min": "1s", "election_max": "2s"}
+        power = {"restart_command": list(self.restart_command)} if self.restart_command else {}
         file = self.programs.folder / f"{name}.yaml"
         file.write_text(yaml.safe_dump({
-            "server": {"address": self.addresses[replica], **({} if self.has_defaults else self.autoscaling | intervals)},
+            "server": {"address": self.addresses[replica], **power, **({} if self.has_defaults else self.autoscaling | intervals)},
             "cluster": {
                 "replica": replica, "data_dir": replica, "peer_address": self.peers[replica],
                 "initial_replicas": [{"name": one, "address": address} for one, address in self.peers.items()],

@@ -21,7 +21,8 @@ pub(super) fn progress_with_owner(
             return Some(Transition::Finish(OperationState::Failed, message));
         }
         (None, _) => {
-            let message = format!("the node works; original reason: {}", operation.reason);
+            let state = if node.awaits_test() { "awaits its test" } else { "works" };
+            let message = format!("the node {state}; original reason: {}", operation.reason);
             return Some(Transition::Finish(OperationState::Succeeded, message));
         }
     };

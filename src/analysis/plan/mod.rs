@@ -20,3 +20,4 @@ pub(crate) mod permission;
 pub(crate) mod remedy;
 pub(crate) mod step_results;
 pub(crate) mod transition;
+pub(crate) mod untested;

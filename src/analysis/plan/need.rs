@@ -2,8 +2,8 @@
 
 use navarch_agent_protocol::command_failure::is_gpu_in_use;
 use navarch_fleet::{
-    Cause, Condition, ConditionSource, DAY_MS, FleetState, GPU_PARAMETER, Liveness, LogTime, Need,
-    Node, Operation, RepairAction, Step, preflight_reason,
+    Cause, Condition, ConditionSource, FleetState, GPU_PARAMETER, Liveness, LogTime, Need, Node,
+    Operation, RepairAction, Step, preflight_reason,
 };
 use navarch_proto::fleet::not_ready::Verdict;
 
@@ -49,7 +49,13 @@ fn unreachable_need(fleet: &FleetState, node: &Node, now: LogTime) -> Option<Nee
     let Liveness::Lost(loss) = &node.liveness else { return None };
     let lifecycle = node.lifecycle();
     let is_left = |step: &Step| match step {
-        Step::Restart => lifecycle.restarted_at.is_none_or(|at| at.plus_ms(DAY_MS) <= now),
+        Step::Restart if node.was_just_restarted(now) => false,
+        // The machine of another owner may be switched off on purpose, such as for its repair.
+        Step::Restart if node.instance_id.is_none() => {
+            node.is_dead(now)
+                && node.faults().all(|fault| fault.least_repair() <= RepairAction::Restart)
+                && fleet.acknowledged_nodes(now).all(|id| id != node.id.as_str())
+        }
         Step::RepairHost => lifecycle.host_reported_at.is_none_or(|at| at < loss.at),
         Step::HandOver => node.is_dead(now),
         _ => true,
@@ -75,10 +81,9 @@ fn fault_need(fleet: &FleetState, node: &Node, now: LogTime) -> Option<Need> {
     if faults.iter().any(is_repairable) {
         faults.retain(|one| one.source != ConditionSource::Scheduler);
     }
-    let worst = faults.iter().rev().max_by_key(|fault| fault.least_repair())?;
-    let repairs = RepairAction::ALL.into_iter().filter(|one| *one >= worst.least_repair());
-    let mut goals = repairs.map(|repair| fleet.goal_for(node, Step::of_repair(repair)));
-    let goal = goals.find(|step| fleet.offers(node, *step))?;
+    let next = faults.iter().map(|fault| Some((fleet.next_repair(node, fault)?, fault)));
+    let next = next.collect::<Option<Vec<_>>>()?.into_iter();
+    let (goal, worst) = next.rev().max_by_key(|(step, fault)| (*step, fault.least_repair()))?;
     let has_begun = node.operation().is_some_and(|one| one.cause == Cause::Fault);
     if goal.replaces() && !has_begun && !faults.iter().any(|one| is_confirmed(one)) {
         return None;

@@ -12,6 +12,7 @@ use super::{
     hand_over::progress_with_owner,
     need::{need, need_of},
     step_results::step_result,
+    untested::end_of_test,
 };
 
 pub(crate) fn next_transition(fleet: &FleetState, node: &Node, now: LogTime) -> Option<Transition> {
@@ -28,6 +29,9 @@ pub(crate) fn next_transition(fleet: &FleetState, node: &Node, now: LogTime) -> 
     }
     if let Some(reason) = preflight_exemption(fleet, node) {
         return Some(Transition::SkipPreflight(reason.to_owned()));
+    }
+    if let Some(transition) = end_of_test(fleet, node) {
+        return Some(transition);
     }
     let next = match node.operation() {
         Some(operation) => progress(fleet, node, operation, now),
@@ -258,6 +262,7 @@ fn yields_to_maintenance(
 ) -> bool {
     let is_protected = match operation.cause {
         Cause::Interruption | Cause::Operator => false,
+        Cause::Check if fleet.is_checked_despite_maintenance(node) => false,
         Cause::ScaleDown => fleet.is_protected_from_scale_down(node, now),
         _ => fleet.is_kept(node, now),
     };
@@ -295,7 +300,8 @@ fn obsolescence(
         Cause::Fault | Cause::Unreachable if !fleet.offers(node, operation.goal) => {
             Some("the configuration or the agent no longer allows this repair")
         }
-        Cause::Unreachable if operation.goal == Step::HandOver && node.is_lost() => {
+        Cause::Unreachable if node.is_dead(now) => Some("the machine is left to its operator"),
+        Cause::Unreachable if node.instance_id.is_none() && node.is_lost() => {
             Some("the scheduler no longer reports the node as down")
         }
         Cause::Unreachable => Some("the node sends heartbeats again"),
@@ -346,7 +352,10 @@ fn after_last_step(
     let persists = match operation.cause {
         Cause::Unreachable => node.is_lost(),
         Cause::Fault if node.is_lost() => true,
-        Cause::Fault => node.conditions().iter().any(|one| one.holds(fleet.settings(), now)),
+        Cause::Fault => node
+            .conditions()
+            .iter()
+            .any(|one| one.holds(fleet.settings(), now) && !one.is_untested()),
         _ => true,
     };
     match need {

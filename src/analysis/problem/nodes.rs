@@ -14,6 +14,7 @@ use crate::{
     plan::{
         decision::{Obstacle, Wait, decide},
         need::{is_reset_refused, need},
+        untested::{test_failure, test_obstacle},
     },
     view::membership::dispute,
     view::operation::owner_wait,
@@ -52,6 +53,7 @@ pub(super) fn problems(fleet: &FleetState, now: LogTime) -> Vec<Problem> {
         );
     }
     all.extend(fleet.tracked_nodes().filter_map(|node| overdue_maintenance(fleet, node, now)));
+    all.extend(fleet.tracked_nodes().filter_map(|node| untested(fleet, node, now)));
     for node in fleet.inactive_or_withheld_nodes() {
         if let Some(problem) = returned_drain(fleet, node) {
             all.push(problem);
@@ -314,9 +316,18 @@ fn no_repair(fleet: &FleetState, node: &Node, now: LogTime) -> Option<Problem> {
 fn lost(fleet: &FleetState, node: &Node) -> Option<Problem> {
     let Liveness::Lost(loss) = &node.liveness else { return None };
     let may_hand_over = fleet.offers(node, Step::HandOver) && fleet.restriction(node).is_none();
-    let outlook = match may_hand_over && fleet.has_scheduler(node) {
-        true => "is handed over only if its scheduler cannot reach it either, after 15 minutes",
-        false => "Navarch will neither restart nor replace it",
+    let may_restart = fleet.has_power_switch(node)
+        && fleet.offers(node, Step::Restart)
+        && fleet.restriction(node).is_none()
+        && !node.was_just_restarted(fleet.log_time());
+    let outlook = match fleet.has_scheduler(node) {
+        true if may_restart => {
+            "is power-cycled only if its scheduler cannot reach it either, after 15 minutes"
+        }
+        true if may_hand_over => {
+            "is handed over only if its scheduler cannot reach it either, after 15 minutes"
+        }
+        _ => "Navarch will neither restart nor replace it",
     };
     let text = format!("node {} is lost, and {outlook}; check the machine and its agent", node.id);
     let lasting = if fleet.has_scheduler(node) { POLL } else { Duration::ZERO };
@@ -326,10 +337,32 @@ fn lost(fleet: &FleetState, node: &Node) -> Option<Problem> {
     })
 }
 
+/// Reports a node whose test cannot run, unless something else keeps it out of service too.
+fn untested(fleet: &FleetState, node: &Node, now: LogTime) -> Option<Problem> {
+    let is_only_reason = node.is_only_untested()
+        && (node.operation().is_none() || node.is_being_checked())
+        && node.operator_hold().is_none()
+        && !is_in_maintenance(node)
+        && !node.is_lost()
+        && !fleet.is_leaving(node);
+    let why = is_only_reason.then(|| test_obstacle(fleet, node, now))??;
+    let text = format!(
+        "node {} takes no job before it has passed a test, and {why}; `{} --clear-faults` returns it untested",
+        node.id,
+        shell_command("uncordon", node.id.as_str())
+    );
+    let problem = Problem::of_node(ProblemKind::NodeHeld, node, text);
+    let lasting = if test_failure(fleet, node).is_some() { SHORT } else { LONG };
+    Some(problem.since(node.test_hold().map(|hold| hold.last_seen)).alert_after(lasting))
+}
+
 fn held(fleet: &FleetState, node: &Node) -> Option<Problem> {
+    if node.is_only_untested() {
+        return None;
+    }
     // A fault that is not confirmed yet will either clear or lead to a repair.
-    let is_held =
-        node.conditions().iter().any(Condition::is_hold) || node.faults().next().is_none();
+    let is_held = node.conditions().iter().any(|one| one.is_hold() && !one.is_untested())
+        || node.faults().next().is_none();
     let (reason, note) = (node.health.reason.trim_end_matches('.'), observe_note(fleet, node));
     // The stored text of this hold advises an uncordon, and cannot name the flag.
     let is_manual = node.conditions().iter().any(Condition::is_wrong_values);

@@ -2,7 +2,10 @@
 
 use navarch_fleet::{RepairOutcome, describe_outcome, some_of};
 use navarch_proto::{
-    api::{GetReliabilityResponse, Incident, IncidentFault, IncidentRepair, ReliabilityRow},
+    api::{
+        GetReliabilityResponse, HardwareRow, Incident, IncidentFault, IncidentPart, IncidentRepair,
+        ReliabilityRow,
+    },
     timestamp::to_unix_ms,
 };
 use navarch_util::counted;
@@ -131,6 +134,57 @@ pub fn repair(repair: &IncidentRepair) -> String {
     format!("{} {result} ({})", repair.action, repair.operation_id)
 }
 
+fn part(part: &IncidentPart) -> String {
+    let new = if part.new.is_empty() { "unknown" } else { &part.new };
+    format!("{} was exchanged: {} is now {new}", part.slot, part.old)
+}
+
+/// The labels of [`hardware_cells`].
+pub const HARDWARE_LABELS: [&str; 10] = [
+    "GPU-hours lost",
+    "Lost by jobs",
+    "Est. cost",
+    "Faults",
+    "Failed repairs",
+    "Failed jobs",
+    "Serial numbers",
+    "Tickets",
+    "Still open",
+    "Suspect",
+];
+
+/// Formats the values of a node, GPU or rack.
+pub fn hardware_cells(row: &HardwareRow) -> [String; 10] {
+    const MAX_NAMED: usize = 4;
+    let mut faults: Vec<_> = row.faults.iter().collect();
+    faults.sort_by_key(|(_, count)| std::cmp::Reverse(**count));
+    let faults = faults.into_iter().map(|(name, count)| match count {
+        1 => name.clone(),
+        _ => format!("{name} ({count} times)"),
+    });
+    [
+        amount(row.lost_gpu_hours),
+        amount(row.job_lost_gpu_hours),
+        cost(row.estimated_dollars),
+        some_of(faults, MAX_NAMED),
+        row.failed_repairs.to_string(),
+        row.failed_jobs.to_string(),
+        some_of(&row.serial_numbers, MAX_NAMED),
+        some_of(&row.tickets, MAX_NAMED),
+        some_of(&row.open_incidents, MAX_NAMED),
+        row.suspect.clone(),
+    ]
+}
+
+/// Returns the name of a node, GPU or rack, with its nodes unless it is one.
+pub fn hardware_name(row: &HardwareRow) -> String {
+    let name = if row.name.is_empty() { "not set" } else { &row.name };
+    match row.node_ids.iter().all(|id| *id == row.name) {
+        true => name.to_owned(),
+        false => format!("{name} ({})", some_of(&row.node_ids, 2)),
+    }
+}
+
 /// Returns the time, the kind and the description of everything that happened, oldest first.
 pub fn timeline(incident: &Incident) -> Vec<(Timestamp, &'static str, String)> {
     let fault = |one: &IncidentFault| (one.at, "Fault", one.message.clone());
@@ -145,6 +199,9 @@ pub fn timeline(incident: &Incident) -> Vec<(Timestamp, &'static str, String)> {
     ]);
     lines.extend(incident.jobs.iter().map(|job| (job.at, "Job", describe_outcome(job))));
     lines.extend(incident.repairs.iter().map(|one| (one.finished_at, "Repair", repair(one))));
+    lines.extend(incident.parts.iter().map(|one| (one.at, "Part", part(one))));
+    let tests = incident.tests.iter();
+    lines.extend(tests.map(|one| (one.at, "Test", format!("{}: {}", one.result, one.message))));
     lines.push((incident.ended_at, "End", incident.resolution.clone()));
     let notes = incident.notes.iter();
     lines.extend(notes.map(|one| (one.at, "Note", format!("{}: {}", one.actor, one.text))));

@@ -15,10 +15,13 @@ use navarch_proto::{
 };
 use prost_types::Timestamp;
 
-use super::statistics::{percentile, poisson_interval};
+use super::{
+    hardware::hardware_rows,
+    statistics::{percentile, poisson_interval},
+};
 
-const DEFAULT_PERIOD_MS: u64 = 30 * DAY_MS;
-const HOUR_MS: f64 = 3_600_000.0;
+pub(super) const DEFAULT_PERIOD_MS: u64 = 30 * DAY_MS;
+pub(super) const HOUR_MS: f64 = 3_600_000.0;
 const MAX_INTERVALS: u64 = 60;
 /// The lengths of intervals that are shorter than a day.
 const STEPS_SECONDS: [u64; 8] = [5, 15, 60, 300, 900, 3_600, 10_800, 21_600];
@@ -34,10 +37,21 @@ named_enum! {
         Type = "type",
         /// A fault, such as `xid-79`.
         Fault = "fault",
+        /// A node.
+        Node = "node",
+        /// A GPU, wherever it was installed.
+        Gpu = "gpu",
+        /// An NVLink domain, or else a switch.
+        Rack = "rack",
     }
 }
 
 impl ReliabilityGroup {
+    /// Returns whether the report has `hardware` in place of `rows`.
+    pub fn is_hardware(self) -> bool {
+        matches!(self, Self::Node | Self::Gpu | Self::Rack)
+    }
+
     fn row_of(self, account: &Account) -> Option<&str> {
         match self {
             Self::Provider => Some(&*account.provider),
@@ -46,6 +60,7 @@ impl ReliabilityGroup {
             Self::Fault => {
                 (account.class > Some(IncidentClass::Unobserved)).then_some(&*account.fault)
             }
+            Self::Node | Self::Gpu | Self::Rack => None,
         }
     }
 }
@@ -195,8 +210,9 @@ pub fn reliability(
     now: LogTime,
 ) -> Result<GetReliabilityResponse, String> {
     let name = if request.by.is_empty() { "provider" } else { request.by.as_str() };
-    let by = ReliabilityGroup::named(name)
-        .ok_or_else(|| format!("cannot group by {name:?}; use provider, pool, type or fault"))?;
+    let by = ReliabilityGroup::named(name).ok_or_else(|| {
+        format!("cannot group by {name:?}; use provider, pool, type, fault, node, gpu or rack")
+    })?;
     let target = request.target_percent;
     if let Some(target) = target.filter(|target| !(0.0..=100.0).contains(target)) {
         return Err(format!("the target {target} is no percentage; use a number such as 99.9"));
@@ -229,6 +245,12 @@ pub fn reliability(
         since: Some(from_unix_ms(period.since_ms)),
         until: Some(from_unix_ms(period.until_ms)),
         by: by.to_string(),
+        hardware: match by.is_hardware() {
+            true => {
+                hardware_rows(fleet, (by, &request.pool), period.since_ms..period.until_ms, now)
+            }
+            false => Vec::new(),
+        },
         repairs: report.repairs(now_ms),
         intervals: report.intervals(&table.ledger),
         notes,
@@ -269,8 +291,8 @@ fn period_of(
     }
     if period.since_ms < table.dropped_until_ms {
         notes.push(format!(
-            "incidents up to {} have been deleted; the totals include them, but repair times and \
-             outcomes do not",
+            "incidents up to {} have been deleted; the totals include them, but repair times, outcomes and \
+             the rows of nodes, GPUs and racks do not",
             date(table.dropped_until_ms)
         ));
     }

@@ -46,7 +46,16 @@ pub fn suspects<'a>(
         };
         let pool = node.pool.as_ref().map(ToString::to_string).unwrap_or_default();
         let node_id = node.id.to_string();
-        Some(Suspect { node_id, pool, reason, repairs, failed_checks, jobs, failed_jobs })
+        Some(Suspect {
+            node_id,
+            pool,
+            reason,
+            repairs,
+            failed_checks,
+            jobs,
+            failed_jobs,
+            record: None,
+        })
     };
     nodes.into_iter().filter_map(suspect).collect()
 }

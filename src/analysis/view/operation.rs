@@ -296,6 +296,9 @@ fn activity(
         }
         (Step::Preflight, _) => "waiting for the agent to finish the preflight check",
         (Step::Check, _) => "waiting for the result of the active check",
+        (Step::Restart, _) if node.instance_id.is_none() => {
+            "waiting for the machine to boot after its power cycle"
+        }
         (Step::Restart, _) => "waiting for the provider to restart the machine",
         (Step::RepairHost, _) => "waiting for the provider to repair the host",
         (Step::AwaitCloud, _) => {

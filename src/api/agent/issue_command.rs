@@ -38,7 +38,7 @@ pub(crate) async fn issue_command(
         Some(turn) => {
             call.propose(turn.skip, &Author::caller(&author.actor)).await.map(|_| kind)?
         }
-        None => uncordon::prepare(&call.api.store.view().fleet, kind, &author)?,
+        None => uncordon::prepare(&call.api.store.view().fleet, kind, &author, call.now())?,
     };
     let committed = call.propose(kind, &author).await.map_err(|status| match status.code() {
         Code::NotFound => unknown_node(&node_id),
@@ -128,6 +128,7 @@ fn proposal(request: IssueCommandRequest, command_id: String, now_ms: u64) -> Re
             keep_verdict: !uncordon::clears_faults(&parameters)?,
             parameters,
             keep_cordon: false,
+            skips_test: false,
         }),
         NodeCommandType::Drain => {
             let deadline_ms = time_ms(&parameters, "deadline", now_ms)?.unwrap_or(0);

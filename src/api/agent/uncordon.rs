@@ -3,7 +3,8 @@
 
 use std::collections::BTreeMap;
 
-use navarch_fleet::{Cause, FleetState, Node, Operation, SchedulingState};
+use navarch_analysis::{test_obstacle, test_wait};
+use navarch_fleet::{Cause, FleetState, LogTime, Node, Operation, SchedulingState};
 use navarch_proto::fleet::{CancelOperation, proposal::Kind};
 use navarch_store::Author;
 use tonic::Status;
@@ -23,16 +24,35 @@ pub(super) fn clears_faults(parameters: &BTreeMap<String, String>) -> Result<boo
 ///
 /// # Errors
 ///
-/// Refuses a plain uncordon that would change nothing although the node is out of service, or that
-/// would lose the record of a fault. The state machine accepts both.
-pub(super) fn prepare(fleet: &FleetState, kind: Kind, author: &Author) -> Result<Kind, Status> {
-    let Kind::UncordonNode(uncordon) = &kind else { return Ok(kind) };
+/// Refuses to skip a test that can run. Also refuses a plain uncordon that would change nothing although
+/// the node is out of service, or that would lose the record of a fault. The state machine accepts both.
+pub(super) fn prepare(
+    fleet: &FleetState,
+    mut kind: Kind,
+    author: &Author,
+    now: LogTime,
+) -> Result<Kind, Status> {
+    let Kind::UncordonNode(uncordon) = &mut kind else { return Ok(kind) };
     // A retry gets the stored outcome of the call that has ended the cordon.
     let is_retry = author.request.as_ref().is_some_and(|key| fleet.remembers(key));
-    let node = fleet
-        .node(&uncordon.node_id)
-        .filter(|node| uncordon.keep_verdict && !is_retry && !fleet.has_left(&node.id));
+    let node = fleet.node(&uncordon.node_id).filter(|node| !is_retry && !fleet.has_left(&node.id));
     let Some(node) = node else { return Ok(kind) };
+    if node.awaits_test() {
+        let obstacle =
+            test_obstacle(fleet, node, now).filter(|_| node.maintenance_since().is_none());
+        uncordon.skips_test = obstacle.is_some() && !uncordon.keep_verdict;
+        if !uncordon.skips_test && node.operator_hold().is_none() && node.is_only_untested() {
+            let skip = |why| format!("{why}; --clear-faults returns it untested");
+            return Err(Status::failed_precondition(format!(
+                "node {} has no cordon or fault left, and returns once it has passed a test: {}",
+                node.id,
+                obstacle.map_or_else(|| test_wait(fleet, node), skip)
+            )));
+        }
+    }
+    if !uncordon.keep_verdict {
+        return Ok(kind);
+    }
     if let Some(operation) = node.operation().filter(|one| is_revocable(node, one)) {
         let separator = if uncordon.reason.is_empty() { "" } else { ": " };
         let reason = format!("{} uncordoned the node{separator}{}", author.actor, uncordon.reason);
@@ -107,7 +127,15 @@ mod tests {
         let uncordon = || {
             let plain =
                 UncordonNode { node_id: node_id(), keep_verdict: true, ..Default::default() };
-            accept(prepare(&store.view().fleet, Kind::UncordonNode(plain), &author).unwrap());
+            accept(
+                prepare(
+                    &store.view().fleet,
+                    Kind::UncordonNode(plain),
+                    &author,
+                    LogTime::default(),
+                )
+                .unwrap(),
+            );
             let node = store.view().fleet.node("n").cloned().unwrap();
             (node.operator_hold().is_some(), node.operation().is_some(), node.scheduling_state)
         };

@@ -7,7 +7,7 @@ use navarch_proto::{
     api::{
         AnnotateIncidentRequest, CancelOperationRequest, ForgetNodeRequest, ForgiveGpuRequest,
         IssueCommandRequest, OverrideBreakerRequest, PausePoolRequest, RepairNodeRequest,
-        ReportPoolMetricsRequest, ResetBreakerRequest, ResetNodeSecretRequest,
+        ReportFaultRequest, ReportPoolMetricsRequest, ResetBreakerRequest, ResetNodeSecretRequest,
         RetryOperationRequest, RetryPoolRequest, ScalePoolRequest, TerminateInstanceRequest,
     },
     frame,
@@ -133,6 +133,7 @@ concerns! {
     IssueCommandRequest: "node" node_id;
     PausePoolRequest: "pool" name;
     RepairNodeRequest: "node" node_id;
+    ReportFaultRequest: "node" node_id;
     ReportPoolMetricsRequest: "pool" pool;
     RetryPoolRequest: "pool" name;
     ScalePoolRequest: "pool" name;

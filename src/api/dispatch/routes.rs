@@ -4,8 +4,8 @@ use bytes::Bytes;
 use navarch_proto::api::{
     AnnotateIncidentRequest, CancelOperationRequest, ForgetNodeRequest, ForgiveGpuRequest,
     IssueCommandRequest, OverrideBreakerRequest, PausePoolRequest, RepairNodeRequest,
-    ReportPoolMetricsRequest, ResetBreakerRequest, ResetNodeSecretRequest, RetryOperationRequest,
-    RetryPoolRequest, ScalePoolRequest, TerminateInstanceRequest, TokenRole,
+    ReportFaultRequest, ReportPoolMetricsRequest, ResetBreakerRequest, ResetNodeSecretRequest,
+    RetryOperationRequest, RetryPoolRequest, ScalePoolRequest, TerminateInstanceRequest, TokenRole,
 };
 
 use navarch_store::FleetStore;
@@ -138,6 +138,10 @@ impl Route {
         let fleet = &store.view().fleet;
         if let ScopeRule::Node { registers } = self.scope_rule {
             return check_node(principal, fleet, frame, registers);
+        }
+        // An agent changes only its own node.
+        if matches!(self.scope_rule, ScopeRule::Subject(_)) && principal.role().is_none() {
+            return check_node(principal, fleet, frame, false);
         }
         let scope = principal.scope();
         let pools = || {
@@ -338,6 +342,9 @@ fn incident_route(method: &str) -> Option<Route> {
         "AnnotateIncident" => {
             at(Leader, unary!(incident::annotate_incident)).for_pools::<AnnotateIncidentRequest>()
         }
+        "ReportFault" => at(Leader, unary!(operator::report_fault))
+            .for_pools::<ReportFaultRequest>()
+            .for_agents_as_well(),
         "GetReliability" => {
             at(LeaderIfAny, unary!(incident::get_reliability)).scanning().for_viewers()
         }

@@ -49,7 +49,7 @@ impl EncodeMetric for Durations {
 }
 
 /// Replaces the characters that would end a label value. Agents choose these names.
-fn label(text: &str) -> String {
+pub(super) fn label(text: &str) -> String {
     text.replace(|letter: char| letter.is_control() || matches!(letter, '"' | '\\'), "_")
 }
 

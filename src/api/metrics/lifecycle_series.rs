@@ -9,6 +9,8 @@ use prometheus_client::{
     registry::Registry,
 };
 
+use super::incident_series::label;
+
 const STATES: [&str; 3] = ["waiting", "running", "blocked"];
 const CLASSES: [&str; 5] = ["fault", "hold", "advisory", "interruption", "unreachable"];
 const OWNERS: [&str; 5] = ["operator", "scheduler", "operation", "condition", "spare"];
@@ -38,6 +40,35 @@ struct RolloutLabels {
     rollout: String,
     rollout_state: &'static str,
     state: &'static str,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
+struct FaultyGpuLabels {
+    node_id: String,
+    pool: String,
+    gpu: i32,
+    uuid: String,
+    serial_number: String,
+    fault: String,
+}
+
+/// Registers a series for each fault of a GPU, and none for a healthy one.
+pub(super) fn register_faulty_gpus(registry: &mut Registry, fleet: &FleetState) {
+    let faults = Family::<FaultyGpuLabels, Gauge>::default();
+    for node in fleet.tracked_nodes().filter(|node| !node.is_gone()) {
+        for (fault, gpu) in fleet.faulty_gpus(node) {
+            let labels = FaultyGpuLabels {
+                node_id: label(node.id.as_str()),
+                pool: super::gpu_series::pool_label(fleet, node).to_owned(),
+                gpu: gpu.index,
+                uuid: label(&gpu.uuid),
+                serial_number: label(&gpu.serial_number),
+                fault: label(&fault),
+            };
+            faults.get_or_create(&labels).set(1);
+        }
+    }
+    registry.register("gpu_fault", "1 for each current fault of a GPU", faults);
 }
 
 fn register_rollouts(registry: &mut Registry, fleet: &FleetState) {

@@ -81,6 +81,9 @@ pub(crate) fn expose(api: &Api) -> String {
                 security.metrics() == navarch_config::MetricsAccess::Anonymous
             });
         fleet_series(&mut registry, &view, !is_anonymous);
+        if !is_anonymous {
+            super::lifecycle_series::register_faulty_gpus(&mut registry, &view.fleet);
+        }
         pool_series(&mut registry, &view);
         breaker_series(&mut registry, &view, api.store.log_time());
         controller_series(&mut registry, api);

@@ -1,9 +1,7 @@
 //! Handlers for sweeps (runs of a hardware test on a pool's idle nodes), nodes that fail
 //! repeatedly, and topology imports.
 
-use std::{collections::BTreeMap, sync::Arc};
-
-use navarch_fleet::{FleetState, LocationSource, Node, check_path, sweep_name};
+use navarch_fleet::{FleetState, LocationSource, check_path, sweep_name};
 use navarch_proto::{
     api::{
         CancelSweepRequest, CancelSweepResponse, GetSweepRequest, GetSweepResponse,
@@ -43,12 +41,13 @@ pub(crate) async fn start_sweep(
     let (author, fleet) = (call.operator_once("StartSweep", &request), call.view().await?.fleet);
     let StartSweepRequest { pool, check, mut node_ids, duration_ms } = request;
     find_pool(&fleet, &pool)?;
+    let includes_cordoned = !node_ids.is_empty() && fleet.tracks_parts();
     if node_ids.is_empty() {
         let nodes = fleet.nodes_in_pool(&pool).filter(|node| !node.is_gone());
         node_ids = nodes.map(|node| node.id.to_string()).collect();
     }
     let trigger = SweepTrigger::Operator.into();
-    let proposal = StartSweep { pool, check, trigger, node_ids, duration_ms };
+    let proposal = StartSweep { pool, check, trigger, node_ids, duration_ms, includes_cordoned };
     let committed = call.propose(Kind::StartSweep(proposal), &author).await?;
     let sweep = find(&call.local_view().fleet, committed.accepted.sweep_id).ok();
     Ok(Answer { message: StartSweepResponse { sweep }, index: committed.index })
@@ -98,15 +97,8 @@ pub(crate) async fn list_suspects(
 ) -> Result<Answer<ListSuspectsResponse>, Status> {
     let view = call.view().await?;
     check_filter(&view.fleet, &request.pool)?;
-    let mut pools = BTreeMap::<_, Vec<&Arc<Node>>>::new();
-    for node in view.fleet.nodes() {
-        pools.entry(node.pool.as_ref().map_or("", |pool| pool.as_str())).or_default().push(node);
-    }
-    pools.retain(|pool, _| request.pool.is_empty() || request.pool == *pool);
-    let suspects = pools
-        .into_values()
-        .flat_map(|nodes| navarch_analysis::suspects(&view.fleet, nodes, call.now()));
-    Ok(Answer { message: ListSuspectsResponse { suspects: suspects.collect() }, index: view.index })
+    let suspects = navarch_analysis::ranked_suspects(&view.fleet, &request.pool, call.now());
+    Ok(Answer { message: ListSuspectsResponse { suspects }, index: view.index })
 }
 
 /// Records the chain of network switches above each node. Nothing is recorded if any entry is

@@ -119,7 +119,7 @@ pub(crate) fn report(
     now: LogTime,
 ) -> Result<GetReliabilityResponse, Status> {
     let report = reliability(fleet, request, now).map_err(Status::invalid_argument)?;
-    if report.rows.is_empty() {
+    if report.rows.is_empty() && report.hardware.is_empty() {
         require_pool(fleet, &request.pool)?;
     }
     Ok(report)

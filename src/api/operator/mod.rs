@@ -45,6 +45,7 @@ pub(super) use self::{
     health::{
         clear_rule_verdicts::clear_rule_verdicts, forgive_gpu::forgive_gpu,
         get_gpu_history::get_gpu_history, list_given_up_gpus::list_given_up_gpus,
+        report_fault::report_fault,
     },
     instance::{
         adopt_instance::adopt_instance,

@@ -57,6 +57,9 @@ pub(super) struct ActionForm {
     operation: String,
     /// An incident's new ticket number. Empty keeps the current one.
     ticket: String,
+    /// The index of the GPU that is reported as faulty, and the repair that it needs.
+    gpu: String,
+    needs: String,
 }
 
 pub(super) async fn of_node(
@@ -88,6 +91,9 @@ pub(super) async fn of_node(
                     .await
                     .map(|()| None);
             }
+            "report" if form.sure == "yes" => {
+                return report_fault(&ui, &principal, &named.id, &form).await.map(|()| None);
+            }
             "cancel" | "retry" => return of_operation(&ui, &principal, &form).await.map(|()| None),
             action if RepairAction::named(action).is_some() && form.sure == "yes" => {
                 let request = RepairNodeRequest {
@@ -116,6 +122,25 @@ pub(super) async fn of_node(
         Ok(Some(confirmation)) => (StatusCode::CONFLICT, confirmation).into_response(),
         done => answer(&ui, done.map(drop), &format::node_url(&named.id)).await,
     }
+}
+
+async fn report_fault(
+    ui: &Ui,
+    principal: &Principal,
+    id: &str,
+    form: &ActionForm,
+) -> Result<(), Status> {
+    let gpu_index = (!form.gpu.is_empty()).then(|| form.gpu.parse()).transpose();
+    let request = api::ReportFaultRequest {
+        node_id: id.to_owned(),
+        reason: form.reason.clone(),
+        gpu_index: gpu_index.map_err(|_| invalid_action(form))?,
+        needs: form.needs.clone(),
+    };
+    let path = format!("{OPERATOR}/ReportFault");
+    let done: Result<api::ReportFaultResponse, _> =
+        call(ui, principal, &path, &form.request, &request).await;
+    done.map(drop)
 }
 
 pub(super) async fn of_incident(

@@ -34,6 +34,7 @@ mod fleet;
 mod form;
 mod format;
 mod gpus;
+mod hardware;
 mod incidents;
 mod jobs;
 mod lifecycle;

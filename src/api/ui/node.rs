@@ -7,7 +7,7 @@ use super::{
     form::{action_form, fieldset},
     format::{clean, in_query, money, node_url, pool_url, since, untrusted},
     gpus::gpus,
-    lifecycle,
+    hardware, lifecycle,
     page::{PageContext, lasting, page, recent_events},
     repair,
     square::Square,
@@ -60,7 +60,11 @@ pub(super) fn node(
                 }
                 (commands(ctx, id))
             }
-            (facts(ctx, node))
+            div {
+                (facts(ctx, node))
+                (hardware::record(ctx, node))
+                @if !node.is_gone() && ctx.can_change() { (hardware::report_form(ctx, node)) }
+            }
         }
     };
     page(ctx, id, "/ui/nodes", &main)

@@ -110,7 +110,9 @@ fn render(ctx: &PageContext, filter: &Filter) -> Result<Html, Status> {
             } }
         }
         (form(filter, &report.by))
-        @if is_observed { (charts(&report)) (rows(&report, &total)) }
+        @if is_observed { (charts(&report)) }
+        @if ReliabilityGroup::named(&report.by).is_some_and(ReliabilityGroup::is_hardware) { (super::hardware::table(&report)) }
+        @else if is_observed { (rows(&report, &total)) }
         div class="columns halves" { (classes(&report)) (repairs(&report)) }
     };
     Ok(page(ctx, "Reliability", "/ui/reliability", &main))

@@ -32,18 +32,30 @@ pub(super) struct Request {
 pub(super) fn allowed(ctx: &PageContext, node: &Node) -> Vec<RepairAction> {
     let is_allowed = |action: &RepairAction| {
         (*action != RepairAction::RepairHost || ctx.fleet.repairs_host_of(node))
+            && (*action != RepairAction::Restart
+                || node.instance_id.is_none()
+                || is_next(ctx, node))
             && preview_repair(&ctx.fleet, node, *action, ctx.now).is_ok()
     };
     RepairAction::ALL.into_iter().filter(is_allowed).collect()
 }
 
+/// Returns whether a fault calls for a power cycle. Not every provider has one.
+fn is_next(ctx: &PageContext, node: &Node) -> bool {
+    node.faults().any(|fault| ctx.fleet.next_repair(node, fault) == Some(Step::Restart))
+}
+
 /// Returns the repair that Navarch would choose for the node's faults, if it can be requested.
 pub(super) fn chosen(ctx: &PageContext, node: &Node) -> Option<RepairAction> {
     let planned = node.operation().filter(|one| one.cause == Cause::Fault);
-    let planned = planned.map(|one| one.goal.repair().unwrap_or(RepairAction::Replace));
+    let planned = planned.map(|one| match one.goal {
+        Step::Restart => RepairAction::Restart,
+        goal => goal.repair().unwrap_or(RepairAction::Replace),
+    });
     let least = node.faults().map(Condition::least_repair).max()?;
     let mut enough = allowed(ctx, node);
     enough.retain(|action| planned.map_or(*action >= least, |planned| *action == planned));
+    enough.retain(|action| *action != RepairAction::Restart || is_next(ctx, node));
     // The pool's own repairs come first. If it allows none, the mildest one is left.
     let goal = |action: RepairAction| ctx.fleet.goal_for(node, Step::of_repair(action));
     enough.into_iter().min_by_key(|action| (!ctx.fleet.offers(node, goal(*action)), *action))
@@ -53,6 +65,7 @@ fn label(node: &Node, action: RepairAction) -> &'static str {
     match action {
         RepairAction::ResetGpu => "Reset the GPUs",
         RepairAction::Reboot => "Reboot",
+        RepairAction::Restart => "Power-cycle",
         RepairAction::RepairHost => "Repair the host",
         RepairAction::Replace if node.instance_id.is_none() => "Hand over",
         RepairAction::Replace => "Replace",

@@ -3,8 +3,7 @@
 
 use navarch_fleet::sweep_name;
 use navarch_proto::api::{
-    CheckRun, CheckRunState, CheckVerdict, Measurement, Suspect, Sweep, SweepNode, SweepState,
-    SweepTrigger,
+    CheckRun, CheckRunState, CheckVerdict, Measurement, Sweep, SweepNode, SweepState, SweepTrigger,
 };
 
 use crate::output::{Cell, CellStyle, Column, Record, age};
@@ -114,37 +113,6 @@ impl Record for CheckRun {
             message_size(self.measurement).into(),
             age::age(self.created_at.as_ref(), now_ms).into(),
             self.message.as_str().into(),
-        ]
-    }
-}
-
-impl Record for Suspect {
-    const MESSAGE: &'static str = "navarch.Suspect";
-    const COLUMNS: &'static [Column] = &[
-        Column::always("Node"),
-        Column::always("Pool"),
-        Column::always("Repairs"),
-        Column::always("Failed checks"),
-        Column::always("Failed jobs"),
-        Column::always("Reason"),
-    ];
-
-    fn name(&self) -> String {
-        self.node_id.clone()
-    }
-
-    fn cells(&self, _now_ms: u64) -> Vec<Cell> {
-        let jobs = match self.jobs {
-            0 => "-".to_owned(),
-            all => format!("{:.1} of {all}", self.failed_jobs),
-        };
-        vec![
-            self.node_id.as_str().into(),
-            self.pool.as_str().into(),
-            self.repairs.to_string().into(),
-            self.failed_checks.to_string().into(),
-            jobs.into(),
-            self.reason.as_str().into(),
         ]
     }
 }

@@ -1,5 +1,6 @@
 //! `navarch incident` and `navarch reliability`.
 
+mod hardware_rows;
 pub(crate) mod reliability;
 mod rows;
 

@@ -24,7 +24,7 @@ pub(crate) struct ReliabilityArguments {
     /// End of the period; a date means the start of that UTC day [default: now]
     #[arg(long, value_name = "TIME")]
     until: Option<Time>,
-    /// Dimension to group by
+    /// Dimension to group by; node, gpu and rack rank the hardware by its loss
     #[arg(long, default_value = "provider", value_parser = groups())]
     by: String,
     /// Availability target, such as 99.9; lists the shortfall
@@ -58,10 +58,13 @@ pub(crate) fn print(
     target: Option<f64>,
     printer: &mut Printer,
 ) -> Result<(), Failure> {
+    let is_hardware =
+        ReliabilityGroup::named(&report.by).is_some_and(ReliabilityGroup::is_hardware);
     match printer.format() {
         Format::Json | Format::Yaml => {
             return printer.value(&message_value("navarch.GetReliabilityResponse", report)?);
         }
+        _ if is_hardware => printer.list(&report.hardware, "no failures in this period")?,
         Format::Name => printer.list(&report.rows, "")?,
         Format::Table | Format::Wide => print_tables(report, target, printer)?,
     }

@@ -11,7 +11,7 @@ pub(super) fn time(at: Option<Timestamp>) -> String {
 }
 
 /// Formats a number for CSV. An unknown one is empty.
-fn plain(value: impl Into<Option<f64>>) -> String {
+pub(super) fn plain(value: impl Into<Option<f64>>) -> String {
     value.into().map(|value| ((value * 1e6).round() / 1e6).to_string()).unwrap_or_default()
 }
 

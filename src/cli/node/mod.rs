@@ -6,6 +6,7 @@ pub(crate) mod cordon;
 pub(crate) mod get;
 pub(crate) mod issue;
 pub(crate) mod list;
+mod report;
 pub(crate) mod resolve;
 pub(crate) mod rows;
 pub(crate) mod selection;
@@ -42,9 +43,11 @@ pub(crate) enum NodeCommand {
     Uncordon(UncordonArguments),
     /// Cordon nodes and evict their workloads (same as `navarch drain`)
     Drain(DrainArguments),
-    /// Reset the GPUs of nodes, reboot them or replace them; several nodes that are in service
+    /// Reset the GPUs of nodes, or reboot, power-cycle or replace them; several nodes that are in service
     /// are repaired in a rollout
     Repair(RepairArguments),
+    /// Report a hardware fault that the agent cannot see; the node is drained and repaired
+    Report(report::ReportArguments),
     /// List the nodes that have failed repeatedly in the last 28 days
     Suspects {
         /// Only list nodes in this pool
@@ -82,6 +85,7 @@ impl NodeCommand {
             Self::Uncordon(arguments) => arguments.run(invocation).await,
             Self::Drain(arguments) => arguments.run(invocation).await,
             Self::Repair(arguments) => arguments.run(invocation).await,
+            Self::Report(arguments) => arguments.run(invocation).await,
             Self::Suspects { pool } => suspects(pool.unwrap_or_default(), invocation).await,
             Self::ResetSecret(arguments) => {
                 let node_id = resolve::one(&arguments.node_id, invocation).await?;

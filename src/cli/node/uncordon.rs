@@ -3,6 +3,7 @@ use std::collections::BTreeMap;
 use clap::Args;
 use navarch_agent_protocol::driver_report::DRIVER_CLOSED;
 use navarch_client::rpc::ClearRuleVerdicts;
+use navarch_fleet::TEST_RULES;
 use navarch_proto::api;
 use navarch_util::one_line;
 
@@ -25,7 +26,8 @@ pub(crate) struct UncordonArguments {
     #[command(flatten)]
     nodes: NodeSelection,
     /// State that the nodes' faults are gone: also clear them, override failing checks and cloud
-    /// notices, and cancel repairs and preflight checks; needs named nodes or --rule
+    /// notices, and cancel repairs and preflight checks; the pool's test still comes first, unless it
+    /// cannot run; needs named nodes or --rule
     #[arg(long)]
     clear_faults: bool,
     /// With --clear-faults, clear every unhealthy status that this health rule or check has set,
@@ -68,6 +70,9 @@ impl UncordonArguments {
         for line in &mut done {
             let after = get::fetch(invocation, &line.name).await.ok();
             let faults = match (before.get(&line.name), &after) {
+                (Some(before), Some(after)) if clear_faults && awaits_test(before) => {
+                    if awaits_test(after) { "" } else { "; it has not been tested" }.to_owned()
+                }
                 (Some(before), _) if clear_faults => {
                     let lasting = after.as_ref().map(|after| consequences(before, after));
                     overridden(before) + lasting.unwrap_or_default().as_str()
@@ -103,8 +108,16 @@ fn is_cordoned(node: &api::NodeInfo) -> bool {
     node.holds.iter().any(|hold| hold.owner == "operator")
 }
 
+/// Returns whether the node's only reason to be out of service is that it has to pass a test.
+fn awaits_test(node: &api::NodeInfo) -> bool {
+    !node.unhealthy_reasons.is_empty() && TEST_RULES.contains(&node.health_rule.as_str())
+}
+
 /// Describes the faults and the operation that a plain uncordon has left on the node.
 fn remaining(node: &api::NodeInfo) -> String {
+    if awaits_test(node) {
+        return String::new();
+    }
     let is_reported = |one: &&api::NodeCondition| !one.overridden && one.class != "advisory";
     let mut conditions = node.conditions.iter().filter(is_reported);
     let mut text = match node.unhealthy_reasons.join("; ").trim_end_matches('.') {
@@ -138,6 +151,7 @@ fn outcome(after: Option<&api::NodeInfo>) -> String {
         api::NodeStatus::Active => {
             format!("is still out of service in the scheduler ({})", node.cordoned_in_scheduler)
         }
+        _ if awaits_test(node) => "takes jobs only once it has passed its test".to_owned(),
         api::NodeStatus::Cordoned
             if node.conditions.iter().any(|one| one.rule == DRIVER_CLOSED) =>
         {

@@ -39,11 +39,13 @@ pub(crate) struct RepairArguments {
 }
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
-enum RepairChoice {
+pub(crate) enum RepairChoice {
     /// Reset all of the node's GPUs.
     ResetGpu,
     /// Reboot the machine.
     Reboot,
+    /// Power-cycle the machine.
+    Restart,
     /// Request a host repair from the provider.
     RepairHost,
     /// Replace the instance with a new one.
@@ -55,6 +57,7 @@ impl From<RepairChoice> for RepairAction {
         match choice {
             RepairChoice::ResetGpu => Self::ResetGpu,
             RepairChoice::Reboot => Self::Reboot,
+            RepairChoice::Restart => Self::Restart,
             RepairChoice::RepairHost => Self::RepairHost,
             RepairChoice::Replace => Self::Replace,
         }

@@ -96,7 +96,7 @@ fn parse_action(text: &str) -> Result<String, String> {
     let text = typed::name(text);
     let text = if text.starts_with("run:") { text.to_owned() } else { typed::keyword(text) };
     let is_valid = text.starts_with("run:") || RepairAction::named(&text).is_some();
-    let valid = "use replace, reboot, reset-gpu, repair-host or run:NAME";
+    let valid = "use replace, reboot, reset-gpu, restart, repair-host or run:NAME";
     is_valid.then_some(text).ok_or_else(|| valid.to_owned())
 }
 

@@ -243,8 +243,10 @@ impl SecretRules {
         let metrics = fleet.pools.iter().filter_map(|pool| pool.metrics.as_ref());
         let prometheus = metrics.filter_map(|metrics| metrics.prometheus.as_ref());
         let external = fleet.pools.iter().filter_map(|pool| pool.external.as_ref());
+        let bmcs = external.clone().flat_map(|one| &one.bmcs);
         let owners = external.filter_map(|one| one.replace_webhook.as_ref());
         clouds
+            .chain(bmcs.map(|one| self.check(&one.password_env, &one.url)))
             .chain(owners.map(|one| self.check_notifier(&one.to_notifier())))
             .chain(notifier.into_iter().chain(notifiers).map(|spec| self.check_notifier(spec)))
             .chain(prometheus.map(|spec| self.check_prometheus(spec)))

@@ -56,7 +56,7 @@ pub(crate) fn read(pool: &Section<'_>, key: &str, checks: &mut Vec<ActiveCheck>)
 }
 
 fn check(check: &Section<'_>, ActiveCheck { diagnostic, .. }: &mut ActiveCheck) {
-    if navarch_fleet::RepairAction::named(diagnostic).is_some() {
+    if navarch_fleet::RepairAction::of_diagnostic(diagnostic).is_some() {
         check.problem(
             "diagnostic",
             format!("`{diagnostic}` is a repair action; specify a diagnostic program instead"),

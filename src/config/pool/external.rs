@@ -4,7 +4,11 @@ use navarch_fleet::Mode;
 use navarch_proto::fleet::{ExternalPool, FleetSpec, PoolSpec};
 use navarch_util::excerpt;
 
-use super::{POOL, replace::REPLACE};
+use super::{
+    POOL,
+    replace::REPLACE,
+    restart::{self, RESTART},
+};
 use crate::{
     key::{
         block::keys,
@@ -31,7 +35,7 @@ const SHARED_KEYS: [&str; 11] = [
 
 keys! {
     /// Machines that another system owns. Nodes whose agents name the pool are always members.
-    pub(crate) static EXTERNAL: ExternalPool = "external" {
+    pub(crate) static EXTERNAL: ExternalPool = "external".check(restart::check) {
         /// Adds the Kubernetes Nodes that have all of these labels.
         node_selector: text_map() => node_selector;
         /// Adds the nodes of this Slurm partition.
@@ -39,6 +43,7 @@ keys! {
         /// The price of one node in US dollars per hour. Default: unknown.
         price_per_hour: number(0.001..=1e6) => price_per_hour;
         include: REPLACE.keys();
+        include: RESTART.keys();
     }
 }
 

@@ -21,6 +21,8 @@ fn each_key_of_an_external_pool_is_exported_and_appears_in_a_diff() {
     for keys in [
         "external: {node_selector: {nvidia.com/gpu.present: 'true'}}",
         "external: {price_per_hour: 12.5}",
+        "external: {restart: command}",
+        "external: {restart: redfish, bmcs: [{node: a, bmc_url: 'https://b', bmc_user: c}]}",
         "external: {}, mode: cordon",
         "external: {}, spares: 2",
         "external: {}, budget: {dollars_a_month: 10}",
@@ -43,6 +45,12 @@ fn mistakes_in_an_external_pool_name_their_remedy() {
         ("external: {}, labels: {a: b}", "use `external.node_selector`"),
         ("external: {}, spares_from: b", "set `spares` in this pool"),
         ("external: {}, budget: {dollars_a_month: 9, then: hold}", "remove `then`"),
+        ("external: {restart: redfish}", "bmcs"),
+        ("external: {bmcs: [{node: a, bmc_url: 'https://b'}]}", "needs `restart: redfish`"),
+        (
+            "external: {restart: redfish, bmcs: [{node: a, bmc_url: 'https://b'}, {node: c, bmc_url: 'https://b/'}]}",
+            "`c` has the `bmc_url` of another node",
+        ),
         ("external: {}, mode: repiar", "repair"),
         ("external: {partition: gpu}", "needs a scheduler with `type: slurm`"),
         ("external: {partition: gpu, node_selector: {a: b}}", "keep one of them"),

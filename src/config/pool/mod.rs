@@ -11,6 +11,7 @@ mod launch_options;
 pub(crate) mod metrics;
 pub(crate) mod providers;
 pub(crate) mod replace;
+pub(crate) mod restart;
 pub(crate) mod setup_commands;
 pub(crate) mod spares;
 

@@ -91,7 +91,12 @@ fn check(section: &Section<'_>, host: &mut StaticHost) {
     if !is_host {
         section.problem("address", format!("`{address}` is not a host name or IP address"));
     }
-    if section.has("bmc_fingerprint") && !host.bmc_url.starts_with("https://") {
+    check_bmc(section, &host.bmc_url);
+}
+
+/// Checks the keys of a management controller.
+pub(crate) fn check_bmc(section: &Section<'_>, url: &str) {
+    if section.has("bmc_fingerprint") && !url.starts_with("https://") {
         section.problem("bmc_fingerprint", "requires a `bmc_url` that starts with https://");
     }
     for (key, needed) in [("bmc_user", "bmc_url"), ("bmc_password_env", "bmc_user")] {
@@ -102,7 +107,7 @@ fn check(section: &Section<'_>, host: &mut StaticHost) {
 }
 
 /// Reads a SHA-256 fingerprint, with or without colons, into lowercase hexadecimal digits.
-fn fingerprint(section: &Section<'_>, key: &str) -> Option<String> {
+pub(crate) fn fingerprint(section: &Section<'_>, key: &str) -> Option<String> {
     let text = section.text(key)?;
     let digits = text.to_ascii_lowercase();
     let digits = digits.trim_start_matches("sha256").trim_start_matches(" fingerprint=");

@@ -18,7 +18,7 @@ impl Fixture {
         Kind::AcknowledgeProblem(AcknowledgeProblem { reason: reason.to_owned(), until_ms, ..plan })
     }
 
-    async fn acknowledge(&mut self, name: &str, seconds: u64) {
+    pub(crate) async fn acknowledge(&mut self, name: &str, seconds: u64) {
         self.world.accept(self.acknowledgment(name, "RMA-7", seconds));
         self.run(5).await;
     }

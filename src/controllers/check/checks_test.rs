@@ -45,7 +45,10 @@ async fn checked(when: &[SweepTrigger]) -> (Fixture, Arc<AtomicBool>) {
     checked_in_groups(2, when).await
 }
 
-async fn checked_in_groups(nodes: u32, when: &[SweepTrigger]) -> (Fixture, Arc<AtomicBool>) {
+pub(super) async fn checked_in_groups(
+    nodes: u32,
+    when: &[SweepTrigger],
+) -> (Fixture, Arc<AtomicBool>) {
     let check = ActiveCheck {
         name: "ring".to_owned(),
         diagnostic: "ring".to_owned(),
@@ -64,12 +67,12 @@ async fn checked_in_groups(nodes: u32, when: &[SweepTrigger]) -> (Fixture, Arc<A
 }
 
 impl Fixture {
-    fn register_checked(&self, node: &str, boot_id: &str) {
+    pub(super) fn register_checked(&self, node: &str, boot_id: &str) {
         let labels = [("pool", "a"), (PROGRAMS_LABEL, "ring"), (ACTIVE_CHECKS_LABEL, "true")];
         self.register_with(&labels, node, boot_id);
     }
 
-    async fn start_sweep(&mut self) {
+    pub(super) async fn start_sweep(&mut self) {
         let node_ids = (1..=5).map(|number| format!("m-i{number}")).collect();
         let (pool, trigger) = ("a".to_owned(), SweepTrigger::Operator.into());
         self.world.accept(Kind::StartSweep(StartSweep {
@@ -81,17 +84,17 @@ impl Fixture {
         self.run(1).await;
     }
 
-    fn sweep(&self) -> Arc<Sweep> {
+    pub(super) fn sweep(&self) -> Arc<Sweep> {
         Arc::clone(self.world.fleet().sweeps().next_back().unwrap())
     }
 
-    fn held(&self) -> Vec<String> {
+    pub(super) fn held(&self) -> Vec<String> {
         let fleet = self.world.fleet();
         fleet.nodes().filter(|one| one.is_being_checked()).map(|one| one.id.to_string()).collect()
     }
 
     /// Acknowledges check commands until none remain. The node `slow` reports only 40 GB/s.
-    async fn measure(&mut self, slow: &str) {
+    pub(super) async fn measure(&mut self, slow: &str) {
         let rate = |node: &str| if node == slow { 40 } else { 300 };
         self.print(|node| format!(r#"{{"busbw": {}}}"#, rate(node))).await;
     }

@@ -40,7 +40,17 @@ impl Search<'_> {
 
     /// Returns whether a node's failures can only be explained by a fault of the node.
     pub(super) fn is_to_blame(&self, id: &str) -> bool {
-        self.is_suspect(id) && self.can_pass(id)
+        self.is_suspect(id) && (self.can_pass(id) || self.has_only_earlier_control(id))
+    }
+
+    /// Returns whether the last passes of its peers must stand in for the control run of a node that
+    /// has just had a fault. In a busy pool, its next repair would otherwise never come.
+    fn has_only_earlier_control(&self, id: &str) -> bool {
+        let Some(node) = self.node(id).filter(|node| node.awaits_test) else { return false };
+        let peers = || self.nodes.iter().filter(|one| one.kind == node.kind && !one.awaits_test);
+        self.control(id).is_none()
+            && peers().filter(|one| one.is_available()).count() < self.nodes_per_run() as usize
+            && peers().any(|one| one.has_passed)
     }
 
     fn control(&self, id: &str) -> Option<&CheckRun> {

@@ -16,6 +16,8 @@ use super::{
 };
 
 const BUSY_PERIOD: Duration = Duration::from_secs(2);
+/// The period while a node is out of service until its test.
+const TEST_PERIOD: Duration = Duration::from_secs(5);
 const IDLE_PERIOD: Duration = Duration::from_secs(30);
 /// How many times one reconciliation may advance a sweep (one check applied to a set of nodes). The
 /// steps are: record results, evaluate them, mark nodes as passed or faulty, begin the next
@@ -109,7 +111,9 @@ impl Checks {
                 id: node.id.as_str(),
                 kind: kind(fleet, node),
                 domain: node.nearest_domain(),
-                obstacle: fleet.check_obstacle(node, check, now),
+                obstacle: fleet.obstacle_in(sweep, node, now),
+                awaits_test: node.awaits_test(),
+                is_void: node.is_void_in(sweep),
                 is_idle: self.0.is_idle(fleet, node, now),
                 has_passed: last.is_some_and(|one| one.verdict() == CheckVerdict::Passed),
                 measurement: last.and_then(|one| one.measurement),
@@ -136,7 +140,11 @@ impl Controller for Checks {
     }
 
     fn period(&self, fleet: &FleetState, _: u64) -> Duration {
-        if running(fleet).next().is_some() { BUSY_PERIOD } else { IDLE_PERIOD }
+        match running(fleet).next() {
+            Some(_) => BUSY_PERIOD,
+            None if fleet.tracked_nodes().any(|node| node.awaits_test()) => TEST_PERIOD,
+            None => IDLE_PERIOD,
+        }
     }
 
     fn trigger_events(&self) -> &'static [EventKind] {
@@ -146,6 +154,7 @@ impl Controller for Checks {
             EventKind::OperationFinished,
             EventKind::InstanceRunning,
             EventKind::NodeReady,
+            EventKind::NodeUncordoned,
         ]
     }
 

@@ -30,6 +30,8 @@ pub(crate) mod workload;
 mod wrong_values;
 
 #[cfg(test)]
+mod before_return_test;
+#[cfg(test)]
 mod checks_test;
 #[cfg(test)]
 mod search_test;

@@ -3,17 +3,19 @@
 use std::{collections::BTreeSet, sync::Arc};
 
 use navarch_fleet::{
-    ConditionClass, FleetState, HOUR_MS, LogTime, Node, Pool, limits::MAX_SWEEP_NODES,
+    CheckRole, ConditionClass, FleetState, HOUR_MS, LogTime, Node, Pool, limits::MAX_SWEEP_NODES,
 };
 use navarch_proto::{
     api::{ActiveCheck, CheckVerdict, SweepTrigger},
-    fleet::StartSweep,
+    fleet::{LastCheck, StartSweep},
 };
 
 use super::workload::Workload;
 
 /// The delay before an inconclusive check of a node is retried.
 const RETRY_MS: u64 = 6 * HOUR_MS;
+/// The same delay for a node that stays out of service until it passes: 10 minutes.
+const TEST_RETRY_MS: u64 = 600_000;
 /// The minimum interval between checks of a node that is suspected to be faulty.
 const SUSPECT_MS: u64 = 24 * HOUR_MS;
 const WEEK_MS: u64 = 7 * 24 * HOUR_MS;
@@ -28,11 +30,18 @@ pub(super) fn gives_way(trigger: SweepTrigger) -> bool {
 
 /// Returns the most urgent reason for which a node is due for a check.
 fn trigger(
+    fleet: &FleetState,
     check: &ActiveCheck,
     node: &Node,
     is_suspect: bool,
     now: LogTime,
 ) -> Option<SweepTrigger> {
+    if node.test_hold().is_some() {
+        let is_pending = fleet.pending_tests(node).any(|one| one.name == check.name);
+        let has_rested = |last: &LastCheck| last.at_ms.saturating_add(TEST_RETRY_MS) <= now.as_ms();
+        let is_due = is_pending && node.test_result(check).is_none_or(has_rested);
+        return is_due.then_some(SweepTrigger::Repair);
+    }
     let last = node.last_check(&check.name);
     let (verdict, at_ms) =
         last.map_or((CheckVerdict::Unspecified, 0), |one| (one.verdict(), one.at_ms));
@@ -72,20 +81,22 @@ pub(super) fn due(
     let suspects =
         suspects.then(|| navarch_analysis::suspects(fleet, fleet.nodes_in_pool(name), now));
     let suspects: BTreeSet<_> = suspects.into_iter().flatten().map(|one| one.node_id).collect();
-    let is_available = |node: &&Arc<Node>| {
-        workload.is_idle(fleet, node, now) && fleet.check_obstacle(node, check, now).is_none()
+    let is_available = |node: &Node, role| {
+        workload.is_idle(fleet, node, now) && fleet.check_obstacle(node, check, role, now).is_none()
     };
     let with_trigger = |node| {
         let node: &Arc<Node> = node;
-        Some((trigger(check, node, suspects.contains(node.id.as_str()), now)?, node))
+        Some((trigger(fleet, check, node, suspects.contains(node.id.as_str()), now)?, node))
     };
     let due = fleet.nodes_in_pool(name).filter_map(with_trigger);
-    let mut due: Vec<_> = due.filter(|(_, node)| is_available(node)).collect();
+    let mut due: Vec<_> = due.filter(|(_, node)| is_available(node, CheckRole::Member)).collect();
     due.sort_by_key(|(trigger, node)| {
         (*trigger, node.spare_since.is_none(), node.last_check(&check.name).map(|one| one.at_ms))
     });
     let (first, per_run) = (due.first()?.0, check.nodes.max(1) as usize);
-    let has_partner = fleet.nodes_in_pool(name).filter(is_available).nth(per_run - 1).is_some();
+    let partners = fleet.nodes_in_pool(name).filter(|node| is_available(node, CheckRole::Partner));
+    let held = due.iter().filter(|(_, node)| node.test_hold().is_some()).count();
+    let has_partner = partners.take(per_run).count() + held >= per_run;
     if !has_partner || (gives_way(first) && workload.has_waiting_jobs(fleet, &pool.name, now)) {
         return None;
     }
@@ -97,6 +108,6 @@ pub(super) fn due(
         check: check.name.clone(),
         trigger: first.into(),
         node_ids: members.map(|(_, node)| node.id.to_string()).collect(),
-        duration_ms: 0,
+        ..StartSweep::default()
     })
 }

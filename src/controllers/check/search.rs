@@ -30,6 +30,10 @@ pub(super) struct Candidate<'a> {
     /// The reason why the node cannot be checked, other than running a workload.
     pub(super) obstacle: Option<String>,
     pub(super) is_idle: bool,
+    /// Whether the node has had a fault, and is out of service until it passes.
+    pub(super) awaits_test: bool,
+    /// Whether a later fault has voided the node's runs in this sweep.
+    pub(super) is_void: bool,
     /// Whether the node passed its most recent run of this check.
     pub(super) has_passed: bool,
     /// The measurement from the node's most recent run of this check.
@@ -143,7 +147,12 @@ impl Search<'_> {
 
     /// Returns a message if most of the initial check runs, and at least two, have failed.
     fn mass_failure(&self) -> Option<String> {
-        let first = || current_runs(self.sweep).filter(|run| run.round == 1);
+        // Nodes that have just had a fault are no fair sample. Control runs protect them instead.
+        let is_sample = |id: &String| self.node(id).is_none_or(|node| !node.awaits_test);
+        let first = || {
+            current_runs(self.sweep)
+                .filter(|run| run.round == 1 && run.node_ids.iter().all(is_sample))
+        };
         let failed: Vec<_> = first().filter(|run| has_failed(run)).collect();
         let all = failed.len() + first().filter(|run| run.state() == CheckRunState::Passed).count();
         let example = &failed.get(1).filter(|_| failed.len() * 2 > all)?.message;
@@ -160,6 +169,7 @@ impl Search<'_> {
             let (node_id, evidence) = (member.node_id.clone(), self.evidence(&member.node_id));
             let (verdict, run, reason) = match (standing.passed, standing.failed.last()) {
                 _ if member.verdict() == CheckVerdict::Faulty => return None,
+                _ if self.node(&node_id).is_some_and(|node| node.is_void) => return None,
                 (Some(_), _) if evidence == Some(Evidence::Conclusive) => {
                     return Some(SweepNode {
                         reason: self.describe_evidence(&node_id)?,

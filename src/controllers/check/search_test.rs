@@ -50,6 +50,8 @@ fn play_in_pool(
         id,
         kind: kinds[number..=number].to_owned(),
         domain: Some(Domain::Switch(&id[..2])),
+        awaits_test: false,
+        is_void: false,
         obstacle: None,
         is_idle: true,
         has_passed: number >= sweep.nodes.len(),

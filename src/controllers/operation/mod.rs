@@ -5,7 +5,7 @@
 //! |---|---|
 //! | `planner` | decides which steps start now, subject to the safety gate and the schedulers |
 //! | `controller` | the controller that proposes those steps |
-//! | `restarter` | the controller that restarts lost machines through their provider |
+//! | `restarter` | the controller that restarts machines from outside |
 //! | `host_repairs` | the controller that reports faulty hosts to their providers |
 //! | `hand_overs`, `owners` | the controller that asks owners to replace machines, and its requests |
 //! | `machine_ends` | the controller that records when providers will reclaim machines |
@@ -64,6 +64,8 @@ mod neighbors_test;
 mod no_scheduler_test;
 #[cfg(test)]
 mod permits_test;
+#[cfg(test)]
+mod power_cycles_test;
 #[cfg(test)]
 mod preflight_test;
 #[cfg(test)]

@@ -203,8 +203,10 @@ impl<'a, N: FnMut() -> String> Planner<'a, N> {
     /// Returns why a repair is impossible, so that the next one must be tried.
     fn skip_reason(&self, node: &Node, step: Step, witness: Witness) -> Option<&'static str> {
         let fleet = self.fleet;
-        let provider = fleet.instance_of(node).map_or("", |instance| instance.provider.as_str());
-        if step == Step::Restart && !self.launches.restarts_machines(provider) {
+        let provider = fleet.instance_of(node).map(|instance| instance.provider.as_str());
+        if step == Step::Restart
+            && provider.is_some_and(|one| !self.launches.restarts_machines(one))
+        {
             return Some("the node's provider does not support restarts");
         }
         let was_refused = || is_reset_refused(fleet, node);

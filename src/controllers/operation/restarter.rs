@@ -1,9 +1,15 @@
 use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
-use navarch_fleet::{CommandState, EventKind, FleetState, Instance, NodeCommand, Step};
-use navarch_proto::fleet::{MarkDelivered, advance_operation::Change, proposal::Kind};
-use navarch_provider::Restart;
+use navarch_analysis::clear_step;
+use navarch_fleet::{
+    Cause, CommandState, EventKind, FleetState, Instance, LogTime, NO_POWER_SWITCH, Node,
+    NodeCommand, Step,
+};
+use navarch_proto::fleet::{
+    MarkDelivered, RecordAct, Witness, act, advance_operation::Change, proposal::Kind,
+};
+use navarch_provider::{ProviderError, Restart, power::PowerCycle};
 use navarch_store::leader::{Controller, LeaderSession, Report};
 
 use super::{
@@ -18,8 +24,9 @@ use crate::{
 
 const NAME: &str = "restarter";
 
-/// The controller that restarts lost machines through their provider. Each command is sent at
-/// most once. If its outcome stays unknown, the operation issues another after the deadline.
+/// The controller that restarts machines through their provider or their pool's power switch. Each
+/// command is sent at most once. If its outcome stays unknown, the operation issues another after
+/// the deadline.
 pub(crate) struct Restarter {
     providers: Arc<Providers>,
     schedulers: Schedulers,
@@ -30,22 +37,29 @@ impl Restarter {
         Self { providers, schedulers }
     }
 
-    /// Marks the restart command as delivered in the log, then calls the provider.
-    async fn restart(
-        &self,
-        leader: &LeaderSession,
-        instance: &Instance,
-        command: &NodeCommand,
-        report: &mut Report,
-    ) {
-        let (node_id, command_ids) = (command.node_id.to_string(), vec![command.id.to_string()]);
-        let delivered = MarkDelivered { node_id, command_ids };
+    /// Marks the restart command as delivered in the log, then sends the request.
+    async fn restart(&self, leader: &LeaderSession, command: &NodeCommand, report: &mut Report) {
+        let (node_id, command_id) = (command.node_id.to_string(), command.id.to_string());
+        // This stores the current boot ID, because only a later boot can be the result.
+        let sent = RecordAct {
+            command_id: command_id.clone(),
+            state: act::State::Sent.into(),
+            ..RecordAct::default()
+        };
+        let sent = command.is_power_cycle().then_some(Kind::RecordAct(sent));
+        let delivered =
+            Kind::MarkDelivered(MarkDelivered { node_id, command_ids: vec![command_id] });
         let before = report.failed;
-        let flow = leader.apply_steps([Kind::MarkDelivered(delivered)], report).await;
-        if flow.is_break() || report.failed > before || !is_wanted(&leader.view().fleet, command) {
-            return;
-        }
-        let setback = match self.call_provider(leader, instance).await {
+        let flow = leader.apply_steps(sent.into_iter().chain([delivered]), report).await;
+        let fleet = leader.view().fleet;
+        let node =
+            wanted(&fleet, command).filter(|_| flow.is_continue() && report.failed == before);
+        let Some(node) = node else { return };
+        let answer = match fleet.instance_of(node) {
+            Some(instance) => self.call_provider(leader, instance).await,
+            None => self.call_switch(leader, node.id.as_str()).await.map(|()| Restart::Begun),
+        };
+        let setback = match answer {
             Ok(Restart::Begun) => None,
             Ok(Restart::NotOffered) => {
                 Some(Setback::Refused("the node's provider does not support restarts".to_owned()))
@@ -54,11 +68,7 @@ impl Restarter {
                 Some(Setback::Refused("the node's provider has no such machine".to_owned()))
             }
             Err(setback) => {
-                report.fail(format!(
-                    "cannot restart instance {}: {}",
-                    instance.id,
-                    setback.reason()
-                ));
+                report.fail(format!("cannot restart node {}: {}", node.id, setback.reason()));
                 Some(setback)
             }
         };
@@ -69,6 +79,31 @@ impl Restarter {
                 .map(|one| Kind::AdvanceOperation(advance(one, Change::Confirm, ""))),
         };
         let _ = leader.apply_steps(step, report).await;
+    }
+
+    async fn call_switch(&self, leader: &LeaderSession, id: &str) -> Result<(), Setback> {
+        let (fleet, now) = (leader.view().fleet, LogTime::from_ms(leader.now_ms()));
+        let missing = || Setback::Refused(NO_POWER_SWITCH.to_owned());
+        let node = fleet.node(id).ok_or_else(missing)?;
+        let both = self.providers.power.as_ref().zip(fleet.external_pool_of(node));
+        let (power, pool) = both.ok_or_else(missing)?;
+        let seen = self.schedulers.observe(&fleet, node, now);
+        let clearance = clear_step(&fleet, node, &seen, now).map_err(Setback::withheld)?;
+        fleet
+            .gate(now)
+            .check(node, Step::Restart, clearance.witness())
+            .map_err(Setback::withheld)?;
+        leader.check_lease().map_err(Setback::withheld)?;
+        let may_switch_on = node.operation().is_some_and(|one| one.cause == Cause::Operator);
+        let request = PowerCycle { pool, node_id: id, may_switch_on, session: leader.session() };
+        leader.crash_point("restart", "before");
+        let answer = power.cycle(request).await;
+        leader.crash_point("restart", "after");
+        answer.map_err(|error| match error {
+            ProviderError::Invalid(why) => Setback::Refused(why),
+            ProviderError::Unauthorized(why) => Setback::CouldNotRun(why),
+            other => other.into(),
+        })
     }
 
     async fn call_provider(
@@ -94,24 +129,26 @@ impl Restarter {
     }
 }
 
-/// Returns whether the restart command is still open and its node is still lost. A recovered node
-/// may be running work.
-fn is_wanted(fleet: &FleetState, command: &NodeCommand) -> bool {
+/// Returns the command's node if the command is still open. Only a power cycle has drained its node,
+/// so any other restart also needs the node to be lost still.
+fn wanted<'a>(fleet: &'a FleetState, command: &NodeCommand) -> Option<&'a Arc<Node>> {
     let is_open = fleet.command(command.id.as_str()).is_some_and(|one| one.state.is_open());
-    is_open && fleet.node(command.node_id.as_str()).is_some_and(|node| node.is_lost())
+    let node = fleet.node(command.node_id.as_str())?;
+    (is_open && (node.is_lost() || command.is_power_cycle())).then_some(node)
 }
 
-/// Returns the lost nodes' queued provider restart commands that the safety checks allow, with
-/// their instances.
-fn due(fleet: &FleetState) -> Vec<(Arc<Instance>, Arc<NodeCommand>)> {
-    let lost = fleet.inactive_nodes().filter(|node| node.is_lost());
+/// Returns the queued restart commands that the safety checks allow.
+fn due(fleet: &FleetState) -> Vec<Arc<NodeCommand>> {
     let mut gate = fleet.gate(fleet.log_time());
-    let due = lost.filter_map(|node| {
-        let instance = fleet.instance_of(node)?;
-        let mut open = fleet.commands_for_agent(node.id.as_str());
-        let command = open.find(|one| one.is_by_provider() && one.state == CommandState::Queued)?;
-        gate.check_call(instance, Step::Restart).ok()?;
-        Some((Arc::clone(instance), Arc::clone(command)))
+    let restarting = fleet.operations().filter(|(_, one)| one.step() == Some(Step::Restart));
+    let due = restarting.filter_map(|(node, operation)| {
+        let command = fleet.command(operation.command.as_ref()?.as_str())?;
+        wanted(fleet, command).filter(|_| command.state == CommandState::Queued)?;
+        match fleet.instance_of(node) {
+            Some(instance) => gate.check_call(instance, Step::Restart).ok()?,
+            None => gate.check(node, Step::Restart, Witness::Idle).ok()?,
+        };
+        Some(Arc::clone(command))
     });
     due.collect()
 }
@@ -132,8 +169,8 @@ impl Controller for Restarter {
 
     async fn reconcile(&mut self, leader: &LeaderSession) -> Report {
         let mut report = Report::default();
-        for (instance, command) in due(&leader.view().fleet) {
-            self.restart(leader, &instance, &command, &mut report).await;
+        for command in due(&leader.view().fleet) {
+            self.restart(leader, &command, &mut report).await;
         }
         report
     }

@@ -10,6 +10,7 @@ use navarch_provider::{
     join_key::wants_proof,
     labels,
     launch::AgentDelivery,
+    power::PowerSwitch,
     registry::{self, BuildContext},
 };
 
@@ -32,6 +33,8 @@ pub struct Providers {
     built: Mutex<BTreeMap<String, Built>>,
     /// SSH access for setting up new machines. `None` if machines are simulated and need no setup.
     ssh: Option<Arc<SshAccess>>,
+    /// Power-cycles the machines of external pools.
+    pub(crate) power: Option<Arc<dyn PowerSwitch>>,
     pub(crate) counts: Arc<CallCounts>,
     /// `None` if there can be no earlier cluster, as in a simulation.
     pub(crate) earlier_backup: Option<FindEarlierBackup>,
@@ -60,6 +63,7 @@ impl Providers {
             delivery: AgentDelivery::default(),
             built: Mutex::default(),
             ssh: None,
+            power: None,
             counts: Arc::default(),
             earlier_backup: None,
         }
@@ -117,6 +121,13 @@ impl Providers {
     pub fn with_ssh(mut self, ssh: SshAccess) -> Self {
         self.ssh = Some(Arc::new(ssh));
         self
+    }
+
+    /// Enables power cycles in external pools.
+    #[must_use]
+    #[doc(hidden)]
+    pub fn with_power(self, power: Arc<dyn PowerSwitch>) -> Self {
+        Self { power: Some(power), ..self }
     }
 
     /// Returns the SSH access for setting up new machines, if it is enabled.

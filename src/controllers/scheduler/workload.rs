@@ -70,8 +70,9 @@ impl Schedulers {
             // also shows every job that started before the cordon. Polls from before the node's
             // operation began are ignored, because they may show an earlier cordon.
             SchedulerAnswer::Fresh(view) => {
-                let is_held =
-                    view.node(node.id.as_str()).is_none_or(|one| one.cordoned_by_us.is_some());
+                let is_held = view.node(node.id.as_str()).is_none_or(|one| {
+                    one.cordoned_by_us.is_some() || one.cordoned_by_others.is_some()
+                });
                 (is_held && node.operation()?.created_at.as_ms() < view.at_ms).then_some(true)
             }
             // No scheduler is needed here: the agent starts no active check while the GPUs are in

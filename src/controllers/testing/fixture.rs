@@ -239,6 +239,26 @@ impl Fixture {
         self.run(1).await;
     }
 
+    /// Reports a fault of the node's first GPU, as an operator does.
+    pub(crate) async fn report_fault(&mut self, node: &str, repair: &str, needs_proof: bool) {
+        self.world.accept(Kind::ReportFault(navarch_proto::fleet::ReportFault {
+            node_id: node.to_owned(),
+            message: "it computes wrong values".to_owned(),
+            gpu: self.world.node(node).inventory().gpus.first().cloned(),
+            repair: repair.to_owned(),
+            needs_proof,
+        }));
+        self.run(1).await;
+    }
+
+    /// Returns the newest incident of a node.
+    pub(crate) fn last_incident(&self, node: &str) -> navarch_proto::api::Incident {
+        let fleet = self.world.fleet();
+        let newest =
+            fleet.incidents().of_node(node).into_iter().max_by_key(|one| one.classified_ms);
+        fleet.incident_of(newest.unwrap(), LogTime::from_ms(self.world.now_ms())).unwrap()
+    }
+
     /// Sends a heartbeat that says whether the node's GPUs have a process.
     pub(crate) async fn report_processes(&mut self, node: &str, in_use: bool) {
         let (number, now) = (self.world.number(node), LogTime::from_ms(self.world.now_ms()));

@@ -3,6 +3,7 @@
 pub(crate) mod cloud;
 mod day_test;
 pub(crate) mod fixture;
+pub(crate) mod power;
 pub(crate) mod scheduler;
 pub(crate) mod workloads;
 
@@ -38,7 +39,7 @@ use crate::{
     operation::{controller::Operations, drain::drainer::Drainer},
     provider::providers::Providers,
     scheduler::schedulers::Schedulers,
-    testing::workloads::ScriptedWorkloads,
+    testing::{power::ScriptedPower, workloads::ScriptedWorkloads},
 };
 
 /// A leader's store, liveness, scripted providers and scripted workload system, for testing one
@@ -50,6 +51,7 @@ pub(crate) struct TestFleet {
     pub(crate) metrics: Arc<Sources>,
     pub(crate) clouds: BTreeMap<String, Arc<ScriptedCloud>>,
     pub(crate) providers: Arc<Providers>,
+    pub(crate) power: Arc<ScriptedPower>,
     pub(crate) workloads: Arc<ScriptedWorkloads>,
     pub(crate) notifiers: Arc<Notifiers>,
     pub(crate) store: FleetStore,
@@ -127,6 +129,8 @@ impl TestFleet {
             "cluster-1".to_owned(),
             group.clock.clone(),
         );
+        let power = Arc::<ScriptedPower>::default();
+        let providers = providers.with_power(Arc::<ScriptedPower>::clone(&power));
         let heartbeats = Arc::new(Heartbeats::new(Arc::clone(&liveness)));
         let metrics = Sources::new(group.clock.clone()).with(Arc::<Pushed>::default());
         let workloads = Arc::new(ScriptedWorkloads::new(group.clock.clone()));
@@ -137,6 +141,7 @@ impl TestFleet {
             clouds,
             providers: Arc::new(providers.with_chance(SharedRng::seeded(1))),
             notifiers: Arc::new(workloads.notifiers()),
+            power,
             workloads,
             store,
             session,

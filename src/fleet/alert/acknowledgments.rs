@@ -15,6 +15,7 @@ use crate::{
     limits::{MAX_ALERTS, MAX_ID_BYTES, MAX_REASON_BYTES},
     outcome::Refusal,
     state::FleetState,
+    time::LogTime,
 };
 
 /// Sets, renews or removes an acknowledgment. Requires level 4.
@@ -102,6 +103,15 @@ impl FleetState {
     #[doc(hidden)]
     pub fn acknowledgments(&self) -> impl Iterator<Item = &AcknowledgmentRecord> {
         self.acknowledgments.values().map(|record| &**record)
+    }
+
+    /// Iterates over the nodes with a problem that an operator has acknowledged, from feature level 5 on.
+    pub fn acknowledged_nodes(&self, now: LogTime) -> impl Iterator<Item = &str> {
+        let is_current =
+            move |one: &&AcknowledgmentRecord| self.tracks_parts() && now.as_ms() < one.until_ms;
+        self.acknowledgments()
+            .filter(is_current)
+            .filter_map(|one| one.subject.strip_prefix("node/"))
     }
 
     /// Copies the acknowledgments. Those of shared problems lose what could name other pools.

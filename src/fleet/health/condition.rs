@@ -14,6 +14,14 @@ const NOTICE_GRACE_MS: u64 = 1_800_000;
 const COOLED_AFTER_MS: u64 = 600_000;
 /// The name of the condition for intermittent wrong values in active checks.
 pub(crate) const WRONG_VALUES_RULE: &str = "wrong-values";
+/// The name of the fault that an operator or a site's script has reported.
+pub(crate) const REPORTED_RULE: &str = "reported";
+/// The name of the hold for the test before a node returns to service.
+pub(crate) const UNTESTED_RULE: &str = "untested";
+/// The name of that hold if only the test can show that a repair has helped.
+pub(crate) const UNPROVEN_RULE: &str = "unproven";
+/// The names that the hold for a test can have.
+pub const TEST_RULES: [&str; 2] = [UNTESTED_RULE, UNPROVEN_RULE];
 
 named_enum! {
     /// What a condition means for its node, from least to most severe.
@@ -84,6 +92,7 @@ pub struct Condition {
     /// The network card whose counter has risen, as `SLOT=GUID`. Empty for all other conditions.
     pub card: Arc<str>,
     /// The repair that the health check suggests. If set, a persistent failure counts as a fault.
+    /// For a reported fault, this is the first repair to try.
     pub repair: Option<RepairAction>,
 }
 
@@ -154,6 +163,24 @@ impl Condition {
             && *self.rule == *WRONG_VALUES_RULE
     }
 
+    /// Returns whether this is the hold for the test before the node returns to service.
+    pub fn is_untested(&self) -> bool {
+        self.source == ConditionSource::Event
+            && self.event.is_none()
+            && self.class == ConditionClass::Hold
+            && TEST_RULES.contains(&&*self.rule)
+    }
+
+    /// Returns whether an operator or a site's script has reported the fault.
+    pub fn is_reported(&self) -> bool {
+        self.event.is_some() && self.repair.is_some() && *self.rule == *REPORTED_RULE
+    }
+
+    /// Returns whether a repair in place ends the fault only if a test then passes.
+    pub fn needs_proof(&self) -> bool {
+        self.is_reported() && self.event.as_ref().is_some_and(|event| event.action.is_empty())
+    }
+
     /// Returns whether this is the hold for a hot GPU, which ends once the heat is no longer reported.
     pub fn is_heat(&self) -> bool {
         self.class == ConditionClass::Hold && self.event.is_some()
@@ -171,6 +198,7 @@ impl Condition {
             _ if self.class != ConditionClass::Fault => None,
             // A node that its scheduler took out of service is replaced instead of repaired.
             _ if self.source == ConditionSource::Scheduler => Some(RepairAction::Replace),
+            _ if self.is_reported() => self.repair,
             Some(event) => RepairAction::named(&event.action),
             None => self.repair.or(Some(RepairAction::Reboot)),
         }
@@ -249,7 +277,7 @@ impl Condition {
 
     /// Returns a key that sorts conditions from least to most severe.
     pub(crate) fn severity(&self) -> impl Ord + use<> {
-        let urgency = (self.least_repair(), Reverse(self.interrupts_at()));
+        let urgency = (self.least_repair().without_restart(), Reverse(self.interrupts_at()));
         (self.overridden_at.is_none(), self.class, urgency)
     }
 

@@ -80,6 +80,18 @@ named_enum! {
     }
 }
 
+named_enum! {
+    /// How the test before a node's return has ended.
+    TestResult {
+        /// The node passed all of its checks.
+        Passed = "passed",
+        /// A check found the node faulty.
+        Failed = "failed",
+        /// The node returned without a pass.
+        Skipped = "skipped",
+    }
+}
+
 impl RepairOutcome {
     /// Returns the stored outcome, which is never `Lasted`: no log entry marks the end of the week.
     pub fn stored(repair: &IncidentRepair) -> Self {

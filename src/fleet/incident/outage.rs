@@ -137,8 +137,8 @@ impl FleetState {
         let is_maintained = |one: &Condition| {
             planned_since.is_some_and(|since| one.in_maintenance || since < one.first_seen)
         };
-        let holding =
-            node.conditions().iter().filter(|one| one.holds(&self.settings, self.log_time));
+        let holds = |one: &&Condition| one.holds(&self.settings, self.log_time);
+        let holding = node.conditions().iter().filter(holds).filter(|one| !one.is_untested());
         let classes = holding.map(|one| (class_of(one, is_maintained(one)), one));
         let worst = classes.rev().max_by_key(|(class, _)| *class);
         let reported = worst
@@ -161,11 +161,12 @@ impl FleetState {
             && unusable.is_none()
             && node.unusable().is_some()
             && open.is_some_and(|one| one.fault == SCHEDULER_RULE);
-        // An outage lasts until its repair is verified, and the scheduler can use the node again.
+        // An outage lasts until its repair is verified and tested, and the scheduler can use the node again.
         let continued = open
             .filter(|_| {
                 is_leaving
                     || is_repaired
+                    || node.test_hold().is_some()
                     || is_removed_unusable
                     || (unusable.is_some() && failure.is_some())
             })

@@ -12,7 +12,10 @@ use super::{
     table::{IncidentTable, Stored},
 };
 use crate::{
-    health::gpu_record::GpuIncident, node::model::Node, operation::model::Step, state::FleetState,
+    health::gpu_record::GpuIncident,
+    node::model::Node,
+    operation::{model::Step, repair_action::RepairAction},
+    state::FleetState,
     time::LogTime,
 };
 
@@ -41,6 +44,11 @@ impl FleetState {
             incident.same_cause_as.clear();
         }
         Some(incident)
+    }
+
+    /// Returns the incident of a stored record, as [`Self::incident`] does.
+    pub fn incident_of(&self, stored: &Stored, now: LogTime) -> Option<Incident> {
+        self.incident(stored.id, now)
     }
 
     /// Returns the ID of a node's open incident.
@@ -129,7 +137,7 @@ impl FleetState {
         };
         for stored in self.incidents.named(gpu) {
             if stored.ended_ms.is_none_or(|end| end >= since.as_ms()) {
-                history.extend(entries(stored, gpu).into_iter().filter(is_new));
+                history.extend(entries(self, stored, gpu).into_iter().filter(is_new));
             }
         }
         history.retain(|one| one.last_at >= since);
@@ -162,7 +170,7 @@ impl FleetState {
 }
 
 /// Returns an incident's verdicts and repairs that concern a GPU.
-fn entries(stored: &Stored, gpu: &str) -> Vec<GpuIncident> {
+fn entries(state: &FleetState, stored: &Stored, gpu: &str) -> Vec<GpuIncident> {
     let incident = stored.decode().incident;
     let entry = |kind, at, text: &str| {
         let (at, node_id) = (LogTime::from_ms(ms(at)), Arc::clone(&stored.node_id));
@@ -178,7 +186,10 @@ fn entries(stored: &Stored, gpu: &str) -> Vec<GpuIncident> {
             true => GpuIncidentKind::Repaired,
             false => GpuIncidentKind::RepairFailed,
         };
-        let action = Step::named(&repair.action).and_then(Step::repair);
+        let action = Step::named(&repair.action).and_then(|step| match step {
+            Step::Restart if state.tracks_parts() => Some(RepairAction::Restart),
+            _ => step.repair(),
+        });
         entries.extend(action.map(|action| entry(kind, repair.finished_at, action.name())));
     }
     entries

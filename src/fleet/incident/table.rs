@@ -146,7 +146,7 @@ impl IncidentTable {
     }
 
     /// Returns a node's own incidents, oldest first.
-    pub(super) fn of_node(&self, node_id: &str) -> Vec<&Stored> {
+    pub fn of_node(&self, node_id: &str) -> Vec<&Stored> {
         self.named(node_id).into_iter().filter(|one| *one.node_id == *node_id).collect()
     }
 

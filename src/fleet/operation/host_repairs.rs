@@ -65,7 +65,9 @@ impl FleetState {
         &'a self,
         node: &str,
     ) -> impl Iterator<Item = &'a Arc<NodeCommand>> + use<'a> {
-        self.open_commands_of(node)
-            .filter(|command| !self.supports(Feature::Repairs) || !command.is_host_repair())
+        self.open_commands_of(node).filter(|command| {
+            (!self.supports(Feature::Repairs) || !command.is_host_repair())
+                && self.node(command.node_id.as_str()).is_none_or(|one| !command.awaits_boot(one))
+        })
     }
 }

@@ -76,7 +76,7 @@ named_enum! {
         ResetGpu = "reset-gpu",
         /// The agent reboots the machine.
         Reboot = "reboot",
-        /// The provider restarts the machine.
+        /// The machine is restarted from outside, such as by its provider.
         Restart = "restart",
         /// The provider repairs the host.
         RepairHost = "repair-host",
@@ -99,12 +99,13 @@ impl Step {
         match action {
             RepairAction::ResetGpu => Self::ResetGpu,
             RepairAction::Reboot => Self::Reboot,
+            RepairAction::Restart => Self::Restart,
             RepairAction::RepairHost => Self::RepairHost,
             RepairAction::Replace => Self::Terminate,
         }
     }
 
-    /// Returns the in-place repair that the step performs, if any.
+    /// Returns the in-place repair that the step performs, if any. A restart is at least a reboot.
     pub fn repair(self) -> Option<RepairAction> {
         match self {
             Self::ResetGpu => Some(RepairAction::ResetGpu),
@@ -289,7 +290,7 @@ impl Operation {
 
     /// Returns whether the operation is under way to repair or replace a broken machine.
     pub fn is_repair(&self) -> bool {
-        if self.step().is_none() || self.goal == Step::Restart {
+        if self.step().is_none() || (self.cause, self.goal) == (Cause::Unreachable, Step::Restart) {
             return false;
         }
         match self.cause {

@@ -103,6 +103,8 @@ impl FleetState {
             // Scheduler and provider faults need no confirmation: the leader detects them itself,
             // and reports a scheduler fault only after the join timeout.
             ConditionSource::Scheduler | ConditionSource::Provider => true,
+            // No health report can confirm what the agent cannot see.
+            _ if fault.is_reported() => true,
             // These sources report a fault only once, so later health reports or time confirm it.
             ConditionSource::Event | ConditionSource::Inventory | ConditionSource::Notice => {
                 has_lasted || fault.tried.is_some() || node.health.unhealthy_reports >= reports
@@ -122,11 +124,7 @@ impl FleetState {
         match step {
             Step::ResetGpu => by_agent(RepairAction::ResetGpu),
             Step::Reboot => by_agent(RepairAction::Reboot),
-            // Only a new boot ID shows that the restart has happened.
-            Step::Restart => {
-                managed.is_some_and(|spec| RepairAction::Reboot.is_made_by(spec))
-                    && !node.boot_id().is_empty()
-            }
+            Step::Restart => self.offers_restart(node),
             Step::RepairHost => managed.is_some() && self.repairs_host_of(node),
             Step::LaunchReplacement | Step::Terminate => {
                 managed.is_some_and(|one| one.auto_replace)

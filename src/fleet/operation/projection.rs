@@ -156,7 +156,10 @@ impl FleetState {
     /// Returns the node's health, with each condition that blocks new work as an unhealthy verdict.
     pub(crate) fn health_of(&self, node: &Node, now: LogTime) -> Health {
         let before = &node.health;
-        let holding = node.conditions().iter().filter(|one| one.holds(&self.settings, now));
+        let all = node.conditions().iter().filter(|one| one.holds(&self.settings, now));
+        // The wait for a test is a reason only once nothing else is.
+        let has_other = all.clone().any(|one| !one.is_untested());
+        let holding = all.filter(|one| !has_other || !one.is_untested());
         let Some(first) = holding.clone().next() else {
             return if before.latched { Health::cleared() } else { before.clone() };
         };

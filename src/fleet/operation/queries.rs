@@ -53,7 +53,9 @@ impl FleetState {
         if !self.has_operations() {
             return replay::verdicts::latched_since(node);
         }
-        let counts = |one: &&Condition| one.is_fault() || (one.is_hold() && !one.is_unknown);
+        let counts = |one: &&Condition| {
+            one.is_fault() || (one.is_hold() && !one.is_unknown && !one.is_untested())
+        };
         let first = node.conditions().iter().filter(counts).map(|one| one.first_seen).min();
         first.filter(|_| !self.is_outage_expected(node, now))
     }
@@ -82,7 +84,10 @@ impl FleetState {
             None if node.operation().is_some_and(Operation::is_bound_to_owner) => {
                 "the machine was already handed over to its owner"
             }
-            None if goal >= Step::Restart && self.goal_for(node, goal) != Step::HandOver => {
+            None if goal >= Step::Restart
+                && self.goal_for(node, goal) != Step::HandOver
+                && !(goal == Step::Restart && self.has_power_switch(node)) =>
+            {
                 "Navarch did not launch the node's machine"
             }
             _ if node.is_interruption_near(&self.settings, now) => {

@@ -24,7 +24,8 @@ impl NodeCommand {
     pub fn repair(&self) -> Option<RepairAction> {
         let name = self.parameters.get("name")?;
         let is_diagnostic = self.command_type == NodeCommandType::RunDiagnostic;
-        is_diagnostic.then(|| RepairAction::named(name)).flatten()
+        let action = RepairAction::of_diagnostic(name).filter(|_| is_diagnostic)?;
+        Some(if self.is_power_cycle() { RepairAction::Restart } else { action })
     }
 }
 

@@ -6,6 +6,7 @@ use super::{
     model::{OperationState, Step, StepResult},
     need::Need,
 };
+use crate::incident::model::TestResult;
 
 /// One change of a node's lifecycle.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -16,6 +17,8 @@ pub enum Transition {
     DropExpiredNotices,
     /// The node no longer awaits its preflight check, for the given reason.
     SkipPreflight(String),
+    /// The node no longer awaits its test, for the given reason.
+    EndTest(TestResult, String),
     /// Creates an operation with these steps, which replaces the node's current operation, if any.
     Create(Need, Vec<Step>),
     /// Changes the current operation's main step, for example to a more disruptive repair.

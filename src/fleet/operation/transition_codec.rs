@@ -9,7 +9,7 @@ use super::{
     need::Need,
     transition::Transition,
 };
-use crate::rollout::id::RolloutId;
+use crate::{incident::model::TestResult, rollout::id::RolloutId};
 
 fn of_need(kind: Kind, need: Need, plan: &[Step]) -> TransitionRecord {
     TransitionRecord {
@@ -33,6 +33,9 @@ impl Transition {
             Self::ExpireHold => plain(Kind::ExpireHold),
             Self::DropExpiredNotices => plain(Kind::DropExpiredNotices),
             Self::SkipPreflight(reason) => of_text(Kind::SkipPreflight, reason),
+            Self::EndTest(result, text) => {
+                TransitionRecord { outcome: result.to_string(), ..of_text(Kind::EndTest, text) }
+            }
             Self::Create(need, plan) => of_need(Kind::Create, need, &plan),
             Self::Replan(need, plan) => of_need(Kind::Replan, need, &plan),
             Self::Restate(need) => of_need(Kind::Restate, need, &[]),
@@ -70,6 +73,7 @@ impl Transition {
             Kind::ExpireHold => Self::ExpireHold,
             Kind::DropExpiredNotices => Self::DropExpiredNotices,
             Kind::SkipPreflight => Self::SkipPreflight(text()),
+            Kind::EndTest => Self::EndTest(TestResult::named(&record.outcome)?, text()),
             Kind::Create => Self::Create(need()?, plan()?),
             Kind::Replan => Self::Replan(need()?, plan()?),
             Kind::Restate => Self::Restate(need()?),

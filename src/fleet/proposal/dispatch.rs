@@ -161,6 +161,7 @@ pub(crate) fn dispatch(
         Kind::RetryPool(proposal) => retry_pool::apply(&proposal, state, context),
         Kind::HoldPool(proposal) => hold_pool::apply(&proposal, state, context),
         Kind::RecordObserved(proposal) => record_observed::apply(&proposal, state),
+        Kind::ReportFault(report) => findings::report(report, state, context),
         Kind::RecordMachineEnd(end) => findings::record_end(&end, state, context),
         Kind::RecordBoot(proposal) => record_boot::apply(&proposal, state, context),
         Kind::RecordBackup(proposal) => record_backup::apply(proposal, state),

@@ -5,6 +5,7 @@ use crate::{
     ids::NodeId,
     instance::state::InstanceState,
     node::model::Node,
+    operation::restarts::NO_POWER_SWITCH,
     operation::{
         hand_over::ReplaceMethod,
         model::{Cause, Operation, OperationState, Step},
@@ -73,12 +74,15 @@ impl FleetState {
                     .to_owned(),
             ),
             Step::Terminate => None,
-            Step::RepairHost if node.boot_id().is_empty() => Some(
+            Step::Restart if self.instance_of(node).is_none() && !self.has_power_switch(node) => {
+                Some(NO_POWER_SWITCH.to_owned())
+            }
+            Step::Restart | Step::RepairHost if node.boot_id().is_empty() => Some(
                 "the agent reports no boot id, which is needed to detect the end of a \
                  repair; upgrade the agent"
                     .to_owned(),
             ),
-            Step::RepairHost => None,
+            Step::Restart | Step::RepairHost => None,
             Step::Run if !node.has_current_agent() => Some(
                 "the agent is from release 0.2.0 or earlier, and cannot run programs for a \
                  rollout; upgrade the agent, or replace the machine"

@@ -4,7 +4,7 @@ use navarch_host::{Mutex, MutexGuard};
 use navarch_proto::fleet::StaticHost;
 use serde::{Deserialize, Serialize};
 
-use super::power::ManagementController;
+use crate::redfish::ManagementController;
 use crate::{Machine, MachineLocation, MachineState, catalogue::abstract_type};
 
 /// The content of a host's claim file, which marks the host as allocated to one instance.

@@ -22,10 +22,8 @@
 //! | `host.rs` | One host and its status report |
 //! | `script.rs`, `host.sh` | The scripts that run on a host |
 //! | `ssh.rs` | Runs scripts over SSH |
-//! | `power.rs` | Power control through Redfish |
 
 mod host;
-mod power;
 mod provider;
 #[cfg(test)]
 mod provider_test;

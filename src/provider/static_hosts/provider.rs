@@ -11,7 +11,6 @@ use navarch_proto::fleet::{ProviderSpec, StaticHost};
 
 use super::{
     host::{Claim, Host, HostStatus},
-    power::ManagementController,
     rack::{Rack, document},
     script::Action,
     ssh::Ssh,
@@ -22,6 +21,7 @@ use crate::{
     call_kind::Kind,
     cloud::{Caller, CloudOptions, is_older},
     environment::Environment,
+    redfish::ManagementController,
 };
 
 /// How long polled host statuses stay valid, so that a burst of launches polls each host only once.
@@ -53,7 +53,15 @@ impl StaticProvider {
     ) -> Result<Self, String> {
         let options = CloudOptions(spec);
         let host = |host: &StaticHost| {
-            let controller = ManagementController::new(spec, host, environment, caller)?;
+            let bmc = navarch_proto::fleet::Bmc {
+                node_id: String::new(),
+                url: host.bmc_url.clone(),
+                user: host.bmc_user.clone(),
+                password_env: host.bmc_password_env.clone(),
+                fingerprint: host.bmc_fingerprint.clone(),
+            };
+            let connect = || ManagementController::new(spec, &bmc, environment, caller);
+            let controller = (!bmc.url.is_empty()).then(connect).transpose()?;
             let (known, is_reserved) = (Mutex::new(HostStatus::default()), false.into());
             Ok::<_, String>(Host { spec: host.clone(), controller, known, is_reserved })
         };

@@ -81,7 +81,8 @@ impl ControlPlane {
             Ok(NotificationTargets { notifier: Arc::clone(&webhook) as _, health: None })
         }))
         .with_schedulers(Box::new(move |_| Ok(Arc::clone(&scheduler) as _)));
-        let providers = providers.with_chance(SharedRng::seeded(seed));
+        let providers =
+            providers.with_chance(SharedRng::seeded(seed)).with_power(Arc::new(world.clone()));
         let parts = replica.controller_parts(providers, notifiers, Sources::new(clock));
         Self { time, machine, replica, parts, controllers: Vec::new() }
     }

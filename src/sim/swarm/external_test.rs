@@ -87,15 +87,8 @@ fn invariant_checker_detects_conflicts_with_an_owner() {
 fn invariant_checker_detects_a_wrong_state_and_an_unexplained_outage() {
     let cordon = "command: {kind: cordon, lasts: 7000}";
     let lose_report = |world: &mut World| {
-        let (xid, fixed_by, reported_at) = (Some(79), Remedy::Reboot, Some(START));
-        let fault = GpuFault {
-            xid,
-            fixed_by,
-            ends_at: NEVER,
-            reported_at,
-            is_overridden: false,
-            failed: None,
-        };
+        let fault = GpuFault::new(super::world::Symptom::Xid(79), Remedy::Reboot, NEVER);
+        let fault = GpuFault { reported_at: Some(START), ..fault };
         world.machines[1].faults = vec![fault];
     };
     assert_eq!(violated(cordon, lose_report), Invariant::StatesAreTrue);

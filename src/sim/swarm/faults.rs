@@ -9,7 +9,7 @@ use super::{
     scenario::{Defect, Fault, Remedy},
     setup::{Workloads, pool_name},
     time::{MINUTE, NEVER, after, end},
-    world::{Gang, GpuFault, MAINTENANCE_WINDOW, Machine, Notice, UnplaceableJobs, World},
+    world::{Gang, GpuFault, MAINTENANCE_WINDOW, Machine, Notice, Symptom, UnplaceableJobs, World},
 };
 
 impl World {
@@ -158,30 +158,40 @@ impl World {
 }
 
 impl GpuFault {
-    fn new(xid: Option<u32>, fixed_by: Remedy, ends_at: u64) -> Self {
-        Self { xid, fixed_by, ends_at, reported_at: None, is_overridden: false, failed: None }
+    pub(crate) fn new(symptom: Symptom, fixed_by: Remedy, ends_at: u64) -> Self {
+        Self { symptom, fixed_by, ends_at, reported_at: None, is_overridden: false, failed: None }
     }
 }
 
 impl Machine {
+    pub(crate) fn add_fault(&mut self, fault: GpuFault, now: u64) {
+        self.has_relapsed |= self.fault_count > self.faults.len();
+        (self.fault_count, self.faulty_at) = (self.fault_count + 1, now);
+        self.faults.push(fault);
+    }
+
     fn exchange_gpu(&mut self, up_at: u64) {
         self.generations[0] += 1;
-        self.faults.retain(|fault| fault.xid.is_none());
+        self.faults.retain(|fault| {
+            !matches!(fault.symptom, Symptom::Xid(_) | Symptom::Hidden { is_of_gpu: true })
+        });
         self.reboot_unseen(up_at);
     }
 
     fn inject(&mut self, fault: &Fault, now: u64) {
-        let before = self.faults.len();
         // A new fault justifies new repairs, so reset the count of attempts that could not run.
         self.attempts_not_run = 0;
         match *fault {
             Fault::Xid { code, fixed_by } => {
-                self.faults.push(GpuFault::new(Some(code), fixed_by, NEVER))
+                self.add_fault(GpuFault::new(Symptom::Xid(code), fixed_by, NEVER), now);
             }
             // A health check that is already failing cannot report a further fault.
             Fault::FailingCheck { lasts, fixed_by } if !self.fails_check(now) => {
-                let fault = GpuFault::new(None, fixed_by, end(now, lasts));
-                self.faults.push(GpuFault { is_overridden: self.is_failure_overridden, ..fault });
+                let fault = GpuFault::new(Symptom::FailingCheck, fixed_by, end(now, lasts));
+                self.add_fault(
+                    GpuFault { is_overridden: self.is_failure_overridden, ..fault },
+                    now,
+                );
             }
             Fault::Notice { notice, lead, withdrawn_after } => {
                 let at = after(now, lead);
@@ -223,10 +233,6 @@ impl Machine {
             }
             Fault::FullDisk { lasts } => self.disk_full_until = after(now, lasts),
             _ => {}
-        }
-        if self.faults.len() > before {
-            self.has_relapsed |= self.fault_count > before;
-            self.fault_count += 1;
         }
         if !self.faults.is_empty() {
             self.faulty_at = now;

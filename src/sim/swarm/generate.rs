@@ -42,6 +42,9 @@ const FLEET_PAUSE_PERCENT: usize = 25;
 /// The share of random scenarios in which people work on machines and marks behind Navarch's back.
 const WORKSHOP_PERCENT: usize = 40;
 
+/// The share of random scenarios with reported faults, power cycles or tests before a return.
+const REPAIR_SHOP_PERCENT: usize = 35;
+
 const FAULTS: &[fn(&Dice) -> Fault] = &[
     xid,
     xid,
@@ -161,6 +164,9 @@ impl Scenario {
         }
         add_exits(&dice, &setup, &mut events);
         add_models(seed, level, &mut setup);
+        if level > OPERATING_LEVEL && dice.chance(REPAIR_SHOP_PERCENT) {
+            add_repair_shop(&dice, &mut setup, &mut events);
+        }
         Self { seed, level, rises_at, duration, setup, events }
     }
 }
@@ -231,6 +237,30 @@ fn add_workshop(dice: &Dice, events: &mut Vec<Event>) {
                 _ => Fault::PowerCycle,
             },
         );
+    }
+    events.sort_by_key(|event| event.at);
+}
+
+/// Adds tests and power cycles to the pools, and faults that need them close to other events.
+fn add_repair_shop(dice: &Dice, setup: &mut Setup, events: &mut Vec<Event>) {
+    (setup.power_cycles, setup.tests_returns) = (dice.chance(60), dice.chance(70));
+    // An agent that cannot see processes runs no active checks.
+    setup.blind_agents_percent *= u64::from(!setup.tests_returns);
+    for pool in setup.pools.iter_mut().filter(|_| setup.power_cycles) {
+        pool.repairs.push(Remedy::Restart);
+    }
+    for _ in 0..dice.between(1, 3) {
+        let Event { at, target, .. } = events[dice.0.below(events.len())];
+        let at = at.max(WARM_UP + 6 * MINUTE) - dice.pick(&[0, 20, 2 * MINUTE, 6 * MINUTE]);
+        let fixed_by =
+            dice.pick(&[Remedy::ResetGpu, Remedy::Reboot, Remedy::Restart, Remedy::RepairHost]);
+        let (names_gpu, names_repair) = (dice.chance(60), dice.chance(30));
+        let action = match dice.0.below(6) {
+            0 => Action::Fault(Fault::Xid { code: 79, fixed_by: Remedy::Restart }),
+            1 if setup.power_cycles => Action::Command(Command::Repair { action: Remedy::Restart }),
+            _ => Action::Command(Command::Report { fixed_by, names_gpu, names_repair }),
+        };
+        events.push(Event { at, target, action });
     }
     events.sort_by_key(|event| event.at);
 }
@@ -380,6 +410,8 @@ fn setup(dice: &Dice, is_long: bool) -> Setup {
         scripted_jobs: false,
         serves_models: false,
         consolidates: false,
+        power_cycles: false,
+        tests_returns: false,
         site: None,
         rack_size: None,
     }

@@ -211,6 +211,13 @@ pub(crate) enum Command {
     Repair {
         action: Remedy,
     },
+    /// Runs `navarch node report` for a new fault that only a test shows.
+    Report {
+        fixed_by: Remedy,
+        names_gpu: bool,
+        /// Whether the operator passes `fixed_by` as `--needs`.
+        names_repair: bool,
+    },
     Pause {
         lasts: u32,
     },
@@ -285,11 +292,13 @@ pub(crate) enum PlannedWork {
 pub(crate) enum Remedy {
     ResetGpu,
     Reboot,
+    Restart,
     RepairHost,
     Replace,
 }
 
 impl Remedy {
+    /// The repairs of every scenario. Only some have power cycles.
     pub(crate) const ALL: [Self; 4] =
         [Self::ResetGpu, Self::Reboot, Self::RepairHost, Self::Replace];
 

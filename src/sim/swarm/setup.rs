@@ -42,6 +42,12 @@ pub(crate) struct Setup {
     /// Whether the pools with a queue set `consolidate`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) consolidates: bool,
+    /// Whether a restart takes the power from a machine, also in an external pool.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) power_cycles: bool,
+    /// Whether the pools have an active check with `when: [repair]`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) tests_returns: bool,
     /// The longest time that a machine in service waits for its next job, in seconds.
     pub(crate) job_gap: u64,
     /// Whether only the scenario's events start jobs.
@@ -141,20 +147,21 @@ pub(crate) enum Owner {
 }
 
 impl External {
-    fn lines(self, pool: &str, is_kubernetes: bool) -> Vec<String> {
+    fn lines(self, pool: &str, setup: &Setup) -> Vec<String> {
+        let restart = if setup.power_cycles { ", restart: command" } else { "" };
         let replace = match self.replace {
             Owner::Manual => "none",
             Owner::Karpenter => "karpenter",
             Owner::Label => "label, replace_label: broken=true",
         };
-        let members = match (self.selects, is_kubernetes) {
+        let members = match (self.selects, setup.is_kubernetes()) {
             (false, _) => String::new(),
             (true, true) => format!(", node_selector: {{pool: {pool}}}"),
             (true, false) => format!(", partition: {pool}"),
         };
         vec![
             format!("mode: {}", flow(&self.mode)),
-            format!("external: {{replace: {replace}{members}}}"),
+            format!("external: {{replace: {replace}{members}{restart}}}"),
         ]
     }
 }
@@ -236,7 +243,7 @@ impl Setup {
         for (index, pool) in self.pools.iter().enumerate() {
             text += &format!("  {}:\n", pool_name(index));
             let machines = match pool.external {
-                Some(external) => external.lines(&pool_name(index), self.is_kubernetes()),
+                Some(external) => external.lines(&pool_name(index), self),
                 None => {
                     pool.launch_lines(&self.provider_of(index), self.site.as_ref().zip(Some(index)))
                 }
@@ -311,6 +318,8 @@ impl PoolSetup {
             (setup.consolidates && self.has_queue() && self.external.is_none())
                 .then(|| "consolidate: true".to_owned()),
         );
+        let test = || format!("active_checks: {{{BURN_IN}: {{nodes: 1, when: [repair]}}}}");
+        lines.extend(setup.tests_returns.then(test));
         let mut workload =
             Vec::from_iter(self.drain_deadline.map(|s| format!("drain_deadline: {s}s")));
         workload

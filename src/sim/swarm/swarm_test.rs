@@ -114,6 +114,7 @@ fn invariants_about_faults_fail_if_the_rule_for_their_end_is_weakened() {
     let rules = [
         (JobRule::Coverage, Invariant::FaultsStopWork),
         (JobRule::Boot, Invariant::SoundMachinesStay),
+        (JobRule::Test, Invariant::TestsComeFirst),
     ];
     for ((rule, invariant), text) in
         rules.into_iter().zip(documents(include_str!("scenarios/fault-ends.yaml")))

@@ -4,13 +4,21 @@ use navarch_fleet::RepairAction;
 
 use crate::{losses::Losses, scenario::Scenario};
 
+/// The default repairs of reserved machines in a cloud.
+const REPAIR_FIRST: &[RepairAction] = &[
+    RepairAction::ResetGpu,
+    RepairAction::Reboot,
+    RepairAction::RepairHost,
+    RepairAction::Replace,
+];
+
 /// The failure recovery strategies that `--compare` runs, each with its name, its allowed repairs
 /// and whether it keeps spare nodes.
 const STRATEGIES: [(&str, &[RepairAction], bool); 4] = [
     ("by hand", &[], false),
     ("replacement", &[RepairAction::Replace], false),
-    ("repair first", &RepairAction::ALL, false),
-    ("spares", &RepairAction::ALL, true),
+    ("repair first", REPAIR_FIRST, false),
+    ("spares", REPAIR_FIRST, true),
 ];
 
 /// A copy of a scenario that uses one failure recovery strategy and one failure rate.

@@ -97,7 +97,7 @@ impl Hardware {
         };
         let takes_ms = match action {
             RepairAction::ResetGpu => RESET_MS,
-            RepairAction::Reboot | RepairAction::Replace => boot_ms,
+            RepairAction::Reboot | RepairAction::Restart | RepairAction::Replace => boot_ms,
             RepairAction::RepairHost => {
                 let (machine, earliest_ms) = (machine.to_owned(), now_ms + REPORT_MS);
                 return self.begin_move(Move { machine, earliest_ms, boot_ms }, now_ms);

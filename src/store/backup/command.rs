@@ -1,21 +1,16 @@
 use std::{
     env,
     path::{Path, PathBuf},
-    process::Stdio,
     time::Duration,
 };
 
-use navarch_host::{Clock, run_program};
-use navarch_util::{is_unprintable, shortened};
+use navarch_host::{Clock, run_site_command};
 use rustix::fs::{Access, access};
-use tokio::process::Command;
 
 use super::BackupError;
 
 /// Timeout for the backup command. The backup interval applies instead if it is shorter.
 const MAX_TIMEOUT: Duration = Duration::from_secs(1_800);
-/// Maximum number of bytes of the command's output to include in an error.
-const MAX_OUTPUT_BYTES: usize = 200;
 
 /// Runs `command` in the root directory, with the path of a finished backup as its last argument.
 /// The command and its child processes are killed on timeout or when the future is dropped.
@@ -25,41 +20,13 @@ pub(super) async fn run_command(
     path: &Path,
     every: Duration,
 ) -> Result<(), BackupError> {
-    let Some((program, arguments)) = command.split_first() else { return Ok(()) };
-    let limit = every.min(MAX_TIMEOUT);
-    let mut started = Command::new(program);
-    for name in navarch_host::TOKEN_VARIABLES {
-        started.env_remove(name);
-    }
-    started
-        .args(arguments)
-        .arg(path)
-        .current_dir("/")
-        .stdin(Stdio::null())
-        .stdout(Stdio::piped())
-        .stderr(Stdio::piped());
-    let failed = |what: String| BackupError::Command {
+    let Some(program) = command.first() else { return Ok(()) };
+    let result = run_site_command(clock, command, path.as_os_str(), every.min(MAX_TIMEOUT)).await;
+    result.map_err(|what| BackupError::Command {
         path: path.to_owned(),
         program: program.clone(),
         what,
-    };
-    match run_program(clock, started, limit, 4 * MAX_OUTPUT_BYTES).await {
-        Ok(Ok(ended)) if ended.status.success() => Ok(()),
-        Ok(Ok(ended)) => {
-            let bytes = if ended.errors.is_empty() { &ended.output } else { &ended.errors };
-            Err(failed(format!("exited with {}{}", ended.status, output_excerpt(bytes))))
-        }
-        Ok(Err(_)) => Err(failed(format!("ran longer than {limit:?} and was killed"))),
-        Err(error) => Err(failed(format!("cannot be started: {error}"))),
-    }
-}
-
-/// Returns the start of a command's output as a single line, for use as an error suffix.
-fn output_excerpt(bytes: &[u8]) -> String {
-    let text = String::from_utf8_lossy(bytes);
-    let words = text.split(|letter: char| letter.is_whitespace() || is_unprintable(letter));
-    let line = words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join(" ");
-    if line.is_empty() { line } else { format!(": {}", shortened(&line, MAX_OUTPUT_BYTES)) }
+    })
 }
 
 /// Resolves `program` to the path of an executable file, searching `PATH` if the name has no slash.

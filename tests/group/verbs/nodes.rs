@@ -36,6 +36,9 @@ pub(super) async fn run(cli: &Cli<'_>) {
     rollouts(cli).await;
     fs::remove_file(marker).expect("the rollout ran the program");
     operations(cli).await;
+    let report = "node report own --gpu 1 --reason slow";
+    cli.causes(report, "get own", status("UNHEALTHY")).await;
+    cli.causes("uncordon own --clear-faults", "get own", status("ACTIVE")).await;
     cli.stop(agent).await;
     cli.removes("node forget own", "list", json!([{"node_id": "own"}])).await;
 }

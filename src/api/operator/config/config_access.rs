@@ -116,6 +116,7 @@ fn destinations(spec: &FleetSpec) -> BTreeSet<(String, String)> {
         .chain(of_server)
         .chain(of_pools)
         .chain(spec.pools.iter().filter_map(owner_destination))
+        .chain(spec.pools.iter().flat_map(power_destinations))
         .collect()
 }
 
@@ -124,6 +125,14 @@ fn owner_destination(pool: &PoolSpec) -> Option<(String, String)> {
     let external = pool.external.as_ref().filter(|one| !matches!(&*one.replace, "" | "none"))?;
     let sent = (&external.replace, &external.replace_label, &external.replace_webhook);
     Some((format!("pools.{}.external.replace", pool.name), format!("{sent:?}")))
+}
+
+/// Returns how an external pool's machines are power-cycled.
+fn power_destinations(pool: &PoolSpec) -> Vec<(String, String)> {
+    let Some(external) = &pool.external else { return Vec::new() };
+    let key = |name: &str| format!("pools.{}.external.{name}", pool.name);
+    let bmcs = external.bmcs.iter().map(|one| (key("bmcs"), format!("{one:?}")));
+    bmcs.chain([(key("restart"), external.restart.clone())]).collect()
 }
 
 /// Returns the security-sensitive settings of a provider and of its hosts.

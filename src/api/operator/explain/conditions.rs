@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use navarch_analysis::{conditions_info, holds_info};
-use navarch_fleet::{Condition, ConditionClass, ConditionSource, FleetState, LogTime, Node};
+use navarch_analysis::{conditions_info, holds_info, test_obstacle, test_wait};
+use navarch_fleet::{Condition, ConditionClass, ConditionSource, FleetState, LogTime, Node, Step};
 use navarch_proto::{
     api::{Finding, MachineChecks, NodeHold},
     fleet::not_ready::Verdict,
@@ -83,6 +83,18 @@ pub(super) fn not_ready(fleet: &FleetState, node: &Node, now: LogTime) -> Option
 }
 
 fn condition(fleet: &FleetState, node: &Node, one: &Condition, now: LogTime) -> String {
+    if one.is_untested() {
+        let wait = match node.awaits_test() {
+            true => test_obstacle(fleet, node, now).unwrap_or_else(|| test_wait(fleet, node)),
+            false => "its faults must end first".to_owned(),
+        };
+        return format!(
+            "hold {}, since {}: {}; {wait}",
+            one.rule,
+            relative(one.first_seen, now),
+            one.message
+        );
+    }
     let reports = match one.count {
         // Conditions that only warn or temporarily block scheduling show no report count, because
         // repeated reports of them are not recorded.
@@ -91,11 +103,13 @@ fn condition(fleet: &FleetState, node: &Node, one: &Condition, now: LogTime) -> 
         1 => ", reported once".to_owned(),
         count => format!(", reported {count} times"),
     };
+    let source = match one.is_reported() {
+        true => "`navarch node report`".to_owned(),
+        false => format!("{} {}", one.source, one.rule),
+    };
     let mut parts = vec![format!(
-        "{} from {} {}, first seen {}{reports}: {}",
+        "{} from {source}, first seen {}{reports}: {}",
         one.class,
-        one.source,
-        one.rule,
         relative(one.first_seen, now),
         one.message.trim_end_matches('.')
     )];
@@ -176,11 +190,15 @@ fn clears(fleet: &FleetState, node: &Node, one: &Condition) -> String {
         (ConditionSource::Event, _) if one.is_heat() => {
             "ten minutes after the GPU was last reported as too hot".to_owned()
         }
-        (ConditionSource::Event, _) if one.outlasts_boots() && fleet.tracks_parts() => format!(
-            "when its part is exchanged or its host repaired, or with `navarch uncordon {} \
-             --clear-faults`; a boot is not enough",
-            node.id
-        ),
+        (ConditionSource::Event, _) if one.outlasts_boots() && fleet.tracks_parts() => {
+            let is_cycled = fleet.next_repair(node, one) == Some(Step::Restart);
+            format!(
+                "{}when its part is exchanged or its host repaired, or with `navarch uncordon {} \
+                 --clear-faults`; a boot is not enough",
+                if is_cycled { "after a power cycle, " } else { "" },
+                node.id
+            )
+        }
         (ConditionSource::Event, ConditionClass::Advisory | ConditionClass::Hold) => {
             "with a health report that no longer has this event".to_owned()
         }

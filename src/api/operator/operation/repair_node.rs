@@ -1,9 +1,12 @@
-use navarch_fleet::{Cause, FleetState, LogTime, Node, OperationId, RepairAction, Step};
+use navarch_fleet::{
+    Cause, FleetState, LogTime, NO_POWER_SWITCH, Node, OperationId, RepairAction, Step,
+};
 use navarch_proto::{
     api::{RepairNodeRequest, RepairNodeResponse},
     fleet::{CreateOperation, proposal::Kind},
 };
 use navarch_store::Author;
+use navarch_util::excerpt;
 use tonic::Status;
 
 use super::operations;
@@ -21,13 +24,7 @@ pub(crate) async fn repair_node(
     let author = call.operator_once("RepairNode", &request);
     let fleet = call.api.store.view().fleet;
     let node = fleet.node(&request.node_id).ok_or_else(|| unknown_node(&request.node_id))?;
-    let action = RepairAction::named(&request.action).ok_or_else(|| {
-        let known = RepairAction::ALL.map(RepairAction::name).join(", ");
-        Status::invalid_argument(format!(
-            "{:?} is not a repair action; use one of {known}",
-            request.action
-        ))
-    })?;
+    let action = parse_action(&request.action)?;
     check(&fleet, node, action).map_err(Status::failed_precondition)?;
     if request.dry_run {
         return dry_run(&call, node, action);
@@ -43,6 +40,13 @@ pub(crate) async fn repair_node(
         reason,
     };
     create_operation(&call, create, &author).await
+}
+
+pub(crate) fn parse_action(name: &str) -> Result<RepairAction, Status> {
+    RepairAction::named(name).ok_or_else(|| {
+        let (known, name) = (RepairAction::ALL.map(RepairAction::name).join(", "), excerpt(name));
+        Status::invalid_argument(format!("{name:?} is not a repair action; use one of {known}"))
+    })
 }
 
 fn dry_run(
@@ -119,11 +123,16 @@ fn check(fleet: &FleetState, node: &Node, action: RepairAction) -> Result<(), St
             "node {id} is a standalone node that Navarch did not launch; report the host to its \
              provider yourself"
         )),
-        RepairAction::RepairHost if node.boot_id().is_empty() => Err(format!(
-            "the agent of node {id} reports no boot id, which is needed to detect the end of a \
+        RepairAction::Restart if node.instance_id.is_none() && !fleet.has_power_switch(node) => {
+            Err(format!("node {id} cannot be restarted: {NO_POWER_SWITCH}"))
+        }
+        RepairAction::Restart | RepairAction::RepairHost if node.boot_id().is_empty() => {
+            Err(format!(
+                "the agent of node {id} reports no boot id, which is needed to detect the end of a \
              repair; upgrade the agent"
-        )),
-        RepairAction::RepairHost | RepairAction::Replace => Ok(()),
+            ))
+        }
+        RepairAction::Restart | RepairAction::RepairHost | RepairAction::Replace => Ok(()),
         _ if node.is_lost() => {
             let at = LogTime::to_timestamp(fleet.log_time());
             Err(format!(

@@ -53,7 +53,7 @@ pub(super) fn prepare(
     let check = sweep.check.clone().unwrap_or_default();
     let is_available = |node: &&Arc<Node>| {
         node.pool.as_ref().is_some_and(|pool| pool.as_str() == sweep.pool)
-            && state.check_obstacle(node, &check, context.now).is_none()
+            && state.obstacle_in(sweep, node, context.now).is_none()
     };
     let ids: BTreeSet<_> = run.node_ids.iter().collect();
     let nodes = ids.into_iter().filter_map(|id| state.nodes.get(id)).filter(is_available);

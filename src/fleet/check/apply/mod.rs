@@ -2,4 +2,5 @@
 
 mod check_runs;
 pub(crate) mod sweeps;
+pub(crate) mod untested;
 mod wrong_runs;

@@ -10,13 +10,14 @@ use navarch_util::truncated;
 
 use super::{check_runs, wrong_runs};
 use crate::{
-    check::queries::sweep_name,
+    check::queries::{VOID, began_ms, sweep_name},
     event::{Context, Event, EventKind, Subject},
     health::apply::findings,
     limits::{
         LONGEST_SWEEP_MS, MAX_FINISHED_SWEEPS, MAX_REASON_BYTES, MAX_RUN_MESSAGE_BYTES,
         MAX_SWEEP_NODES,
     },
+    operation::apply::lifecycle::settle,
     outcome::Refusal,
     proposal::shared,
     state::FleetState,
@@ -60,6 +61,7 @@ pub(crate) fn start(
         pass: 1,
         nodes: ids.into_iter().map(member).collect(),
         check: Some(check),
+        includes_cordoned: proposal.includes_cordoned,
         ..Sweep::default()
     };
     context.emit(event(EventKind::CheckStarted, &sweep).change("nodes", "", sweep.nodes.len()));
@@ -166,23 +168,18 @@ fn judge(state: &mut FleetState, context: &mut Context<'_>, sweep: &mut Sweep, v
         return;
     };
     let reason = truncated(&verdict.reason, MAX_RUN_MESSAGE_BYTES).to_owned();
-    let member = SweepNode { reason, verdict: verdict.verdict().into(), ..verdict };
+    let mut member = SweepNode { reason, verdict: verdict.verdict().into(), ..verdict };
+    if state.nodes.get(&member.node_id).is_some_and(|node| node.is_void_in(sweep)) {
+        member.set_verdict(CheckVerdict::Unknown);
+        VOID.clone_into(&mut member.reason);
+    }
     let (id, now) = (member.node_id.as_str(), context.now);
     let has_run = member.verdict() != CheckVerdict::Unknown
         || sweep.trigger() != SweepTrigger::Operator
         || sweep.runs.iter().any(|run| run.node_ids.contains(&member.node_id));
     let check = sweep.check.as_ref().map(|check| check.name.clone()).unwrap_or_default();
-    let configured = state.pool_spec(&sweep.pool).into_iter().flat_map(|spec| &spec.active_checks);
-    let others: Vec<_> =
-        configured.map(|one| one.name.clone()).filter(|one| *one != check).collect();
     if has_run {
-        let SweepNode { verdict, measurement, .. } = member;
-        let last = LastCheck { check: check.clone(), at_ms: now.as_ms(), verdict, measurement };
-        state.nodes.update(id, |node| {
-            let checks = &mut node.track_record_mut().checks;
-            checks.retain(|one| others.contains(&one.check));
-            checks.push(last);
-        });
+        remember(state, sweep, &check, &member);
     }
     if member.verdict() == CheckVerdict::Faulty {
         state.nodes.update(id, |node| {
@@ -198,7 +195,34 @@ fn judge(state: &mut FleetState, context: &mut Context<'_>, sweep: &mut Sweep, v
             run.partner == id || (own == id && member.wrong_values)
         });
     }
+    if state.nodes.get(id).is_some_and(|node| node.awaits_test()) {
+        settle(state, context, id);
+    }
     sweep.nodes[index] = member;
+}
+
+/// Stores a verdict in the node's record.
+fn remember(state: &mut FleetState, sweep: &Sweep, check: &str, member: &SweepNode) {
+    let configured = state.pool_spec(&sweep.pool).into_iter().flat_map(|spec| &spec.active_checks);
+    let others: Vec<_> =
+        configured.map(|one| one.name.clone()).filter(|one| one != check).collect();
+    let (&SweepNode { verdict, measurement, .. }, at_ms) = (member, state.log_time.as_ms());
+    let mut last =
+        LastCheck { check: check.to_owned(), at_ms, verdict, measurement, ..LastCheck::default() };
+    let tracks_parts = state.tracks_parts();
+    state.nodes.update(&member.node_id, |node| {
+        if tracks_parts {
+            let is_unknown = member.verdict() == CheckVerdict::Unknown;
+            let had_failed = node.last_check(check).is_some_and(|one| one.has_failed);
+            last.has_failed =
+                member.verdict() == CheckVerdict::Faulty || (is_unknown && had_failed);
+            last.began_ms = began_ms(sweep);
+            last.reason = if is_unknown { member.reason.clone() } else { String::new() };
+        }
+        let checks = &mut node.track_record_mut().checks;
+        checks.retain(|one| others.contains(&one.check));
+        checks.push(last);
+    });
 }
 
 fn finish(

@@ -104,6 +104,7 @@ fn required_mode(kind: &Kind) -> RequiredMode {
         | Kind::RecordPoolDemand(_)
         | Kind::RecordBoot(_)
         | Kind::RecordMachineEnd(_)
+        | Kind::ReportFault(_)
         // Node operations, such as repairs, may be proposed while a restored fleet awaits review,
         // because a separate safety check decides whether each step may start.
         | Kind::CreateOperation(_)

@@ -1,14 +1,21 @@
-//! Records node problems that the leader detects, such as a failed active check, as conditions.
+//! Records as conditions the problems that no agent reports, such as a failed active check.
 
 use navarch_proto::{
-    api::DecidingEvent,
-    fleet::{Accepted, RecordMachineEnd, not_ready::Verdict},
+    api::{DecidingEvent, GpuIncidentKind, GpuInfo},
+    fleet::{Accepted, RecordMachineEnd, ReportFault, not_ready::Verdict},
 };
 
-use super::reports::{finding, follow_conditions, merge, with_past};
+use super::{
+    gpu_records,
+    reports::{finding, follow_conditions, merge, with_past},
+};
 use crate::{
-    event::Context,
-    health::condition::{Condition, ConditionClass, ConditionSource, WRONG_VALUES_RULE},
+    event::{Context, Event, EventKind, Subject},
+    health::condition::{
+        Condition, ConditionClass, ConditionSource, REPORTED_RULE, WRONG_VALUES_RULE,
+    },
+    incident::{apply::findings, model::TestResult},
+    limits::MAX_REASON_BYTES,
     node::model::Node,
     operation::{apply::lifecycle::edit, model::Operation, repair_action::RepairAction},
     outcome::Refusal,
@@ -16,13 +23,14 @@ use crate::{
     replay::feature::Feature,
     scheduler::readiness::SCHEDULER_RULE,
     state::FleetState,
+    text::stored,
     time::LogTime,
 };
 
 /// The name of the condition for the scheduled expiry of a machine's time-limited capacity.
 const END_RULE: &str = "capacity-end";
 /// The name of the condition for a failed active check.
-const CHECK_RULE: &str = "active-check";
+pub(super) const CHECK_RULE: &str = "active-check";
 
 /// Sets or clears the node's scheduler fault after a change in whether its scheduler can use it.
 pub(crate) fn follow_readiness(state: &mut FleetState, context: &mut Context<'_>, node: &Node) {
@@ -78,12 +86,65 @@ pub(crate) fn record_failed_check(
         return;
     };
     let action = RepairAction::Reboot.name().to_owned();
-    let event = DecidingEvent { gpu_index: -1, action, ..DecidingEvent::default() };
+    // A failed test continues the fault before it, with that GPU and the next repair.
+    let hold = node.test_hold();
+    let gpu =
+        node.inventory().gpus.into_iter().find(|gpu| {
+            hold.is_some_and(|hold| !gpu.uuid.is_empty() && *hold.component == *gpu.uuid)
+        });
+    let event = DecidingEvent { action, ..event_about(gpu) };
     let finding = finding(CHECK_RULE, reason, Some(&event), context.now);
     let fault = Condition::new(ConditionSource::Event, ConditionClass::Fault, finding);
-    let fault = with_past(state, &node, fault, context.now);
+    let mut fault = with_past(state, &node, fault, context.now);
+    if let Some(hold) = hold {
+        fault.tried = fault.tried.max(hold.tried);
+        findings::record_test(state, id, TestResult::Failed, reason);
+    }
     edit(state, id, |lifecycle| merge(lifecycle, fault));
     follow_conditions(state, context, &node);
+}
+
+fn event_about(gpu: Option<GpuInfo>) -> DecidingEvent {
+    let (gpu_index, gpu_uuid) = gpu.map_or((-1, String::new()), |gpu| (gpu.index, gpu.uuid));
+    DecidingEvent { gpu_index, gpu_uuid, ..DecidingEvent::default() }
+}
+
+/// Records a fault that an operator or a site's script has found.
+pub(crate) fn report(
+    proposal: ReportFault,
+    state: &mut FleetState,
+    context: &mut Context<'_>,
+) -> Result<Accepted, Refusal> {
+    let ReportFault { node_id: id, message, gpu, repair: name, needs_proof } = proposal;
+    let node = shared::node(state, &id)?;
+    let repair = RepairAction::named(&name);
+    let repair = repair.ok_or_else(|| Refusal::invalid("the fault's repair is unknown"))?;
+    if state.is_leaving(&node) {
+        return Err(Refusal::precondition(format!(
+            "the machine of node {id} is terminated or being terminated"
+        )));
+    }
+    let action = if needs_proof { String::new() } else { name };
+    let event = DecidingEvent { action, ..event_about(gpu) };
+    let finding = finding(REPORTED_RULE, &message, Some(&event), context.now);
+    let reported = Event::new(EventKind::NodeFaultReported, Subject::Node(&id));
+    context.emit(reported.reason(&finding.reason).change("gpu", "", &event.gpu_uuid));
+    let gpu = state.gpu_record_key(&node, state.gpu_of(&node, Some(&event)));
+    gpu_records::record_incident(state, context, &gpu, GpuIncidentKind::Fault, &id, REPORTED_RULE);
+    let fault = Condition::new(ConditionSource::Event, ConditionClass::Fault, finding);
+    let fault = with_past(state, &node, fault, context.now);
+    // An operator often cordons a node first, which did not cause its fault.
+    let fault = Condition { repair: Some(repair), in_maintenance: false, ..fault };
+    edit(state, &id, |lifecycle| {
+        let known = lifecycle.conditions.iter_mut().find(|one| one.is_same(&fault));
+        if let Some(known) = known.filter(|one| !one.message.contains(&*fault.message)) {
+            let both = format!("{}; {}", known.message, fault.message);
+            known.message = stored(&both, MAX_REASON_BYTES);
+        }
+        merge(lifecycle, fault);
+    });
+    follow_conditions(state, context, &node);
+    Ok(shared::accepted_node(state, &id))
 }
 
 /// Keeps work off a node whose wrong values are intermittent. Nothing is repaired, because no later

@@ -7,16 +7,19 @@ use navarch_agent_protocol::{machine_checks::is_latched, pci_address::PciAddress
 use navarch_proto::api::{DecidingEvent, GpuInfo};
 
 use super::{
+    findings::CHECK_RULE,
     quarantined_gpus::{self, QUARANTINE_RULE},
     reports::{follow_conditions, record_at_registration},
 };
 use crate::{
     GUIDS_LABEL,
+    check::apply::untested,
     event::Context,
     health::{
         condition::{Condition, ConditionSource},
         ending::{Evidence, Exchanged},
     },
+    incident::apply::findings,
     node::{inventory, model::Node},
     operation::{apply::lifecycle::edit, repair_action::RepairAction},
     state::FleetState,
@@ -33,6 +36,7 @@ pub(crate) fn follow(state: &mut FleetState, context: &mut Context<'_>, before: 
         keep_over_boot(state, before);
     }
     end_exchanged(state, context, before, &node);
+    findings::record_parts(state, before, &node);
     if state.nodes.get(id).is_some_and(|one| one.lifecycle != node.lifecycle) {
         follow_conditions(state, context, &node);
     }
@@ -42,19 +46,37 @@ pub(crate) fn follow(state: &mut FleetState, context: &mut Context<'_>, before: 
 
 /// Keeps the faults for which the new boot ID is no evidence.
 fn keep_over_boot(state: &mut FleetState, before: &Node) {
-    let (now, restored_ms) = (state.log_time, state.restored_ms);
+    let now = state.log_time;
+    let command = before.operation().and_then(|one| state.command(one.command.as_ref()?.as_str()));
+    // The boot that ends a host repair or a power cycle is later than its faults.
+    let is_awaited = command
+        .is_some_and(|one| one.is_under_way() && (one.is_host_repair() || one.is_power_cycle()));
+    let is_late = |one: &&Condition| !is_awaited && is_after_restore(state, before, one);
+    let late: Vec<_> = before.faults().filter(is_late).collect();
     edit(state, before.id.as_str(), |lifecycle| {
         for fault in lifecycle.conditions.iter_mut().filter(|one| one.is_fault()) {
+            // The boot that a restored record lacks can be older than a fault.
+            if late.iter().any(|one| one.is_same(fault)) {
+                fault.last_seen = now;
+            }
             // A boot resets the counters, so their silence is no passing reading.
             if fault.source == ConditionSource::Check && is_latched(&fault.rule) {
                 fault.source = ConditionSource::Event;
             }
-            // The boot that a restored record lacks can be older than a fault.
-            if (before.registered_at.as_ms() + 1..=fault.last_seen.as_ms()).contains(&restored_ms) {
-                fault.last_seen = now;
-            }
         }
     });
+}
+
+/// Returns whether a restore lies between the registration in `before` and the fault.
+fn is_after_restore(state: &FleetState, before: &Node, fault: &Condition) -> bool {
+    (before.registered_at.as_ms() + 1..=fault.last_seen.as_ms()).contains(&state.restored_ms)
+}
+
+/// Returns whether the fault names no part, and only the node's test can show whether it is still there.
+fn is_left_to_test(state: &FleetState, node: &Node, fault: &Condition) -> bool {
+    (fault.needs_proof() || *fault.rule == *CHECK_RULE)
+        && fault.event.as_ref().is_some_and(|event| event.gpu_uuid.is_empty())
+        && state.tests_of(node).next().is_some()
 }
 
 /// Ends the faults of the parts that have been exchanged.
@@ -72,6 +94,11 @@ fn end_exchanged(state: &mut FleetState, context: &mut Context<'_>, before: &Nod
     let whole = (gone.len() == earlier.gpus.len() + earlier.missing.len())
         .then_some(if has_new_cards { Exchanged::Host } else { Exchanged::Board });
     let is_gone = |uuid: &str| gone.iter().any(|one| one == uuid);
+    // The exchange that a restored record lacks can be older than a fault.
+    let is_older = |fault: &Condition| {
+        !is_after_restore(state, before, fault)
+            || fault.event.as_ref().is_some_and(|event| is_gone(&event.gpu_uuid))
+    };
     let is_ended = |fault: &&Condition| {
         // A check names its GPU by the UUID or by the PCI address.
         let address = fault.component.parse::<PciAddress>().ok();
@@ -79,13 +106,25 @@ fn end_exchanged(state: &mut FleetState, context: &mut Context<'_>, before: &Nod
         let checked = earlier.gpus.iter().chain(&earlier.missing).find(is_at);
         let is_own = is_gone(&state.gpu_of(before, fault.event.as_deref()))
             || is_gone(checked.map_or(&fault.component, |gpu| &gpu.uuid));
-        let new = is_own.then_some(Exchanged::Part).or(whole);
+        let new = (is_own || is_left_to_test(state, before, fault))
+            .then_some(Exchanged::Part)
+            .or(whole)
+            .filter(|_| is_older(fault));
         new.is_some_and(|new| fault.is_ended_by(Evidence::Exchange(new)))
     };
     let current = state.nodes.get(node.id.as_str()).map_or(&[][..], |one| one.conditions());
     let left: Vec<_> = current.iter().filter(|one| !is_ended(one)).cloned().collect();
-    quarantined_gpus::keep_faults(state, context, before, is_gone);
+    let mut earlier_node = before.clone();
+    let mut lifecycle = before.lifecycle().clone();
+    lifecycle.conditions.retain(is_older);
+    earlier_node.set_lifecycle(lifecycle);
+    quarantined_gpus::keep_faults(state, context, &earlier_node, is_gone);
     edit(state, node.id.as_str(), |lifecycle| lifecycle.conditions = left);
+    let has_stayed = |uuid: &str| {
+        let was_there = earlier.gpus.iter().chain(&earlier.missing).any(|one| one.uuid == uuid);
+        uuid == node.id.as_str() || (was_there && !is_gone(uuid))
+    };
+    untested::note_exchange(state, node.id.as_str(), |gpu| whole.is_some() || !has_stayed(gpu));
     follow_faults(state, context, before);
 }
 

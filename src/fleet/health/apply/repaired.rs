@@ -7,6 +7,7 @@ use navarch_proto::{api::GpuIncidentKind, timestamp::to_unix_ms};
 use super::gpu_records;
 use crate::{
     GPU_PARAMETER,
+    check::apply::untested,
     event::Context,
     health::{
         condition::{Condition, ConditionClass, ConditionSource},
@@ -14,7 +15,11 @@ use crate::{
         model::GPU_DRIVER_CHECK,
     },
     node::model::Node,
-    operation::{apply::lifecycle::edit, model::Cause, repair_action::RepairAction},
+    operation::{
+        apply::lifecycle::edit,
+        model::{Cause, Step},
+        repair_action::RepairAction,
+    },
     scheduler::occupancy::removal::JobRule,
     state::FleetState,
     time::LogTime,
@@ -31,7 +36,7 @@ pub(crate) fn ended_by_step<'a>(
     at: Option<LogTime>,
 ) -> Vec<&'a Condition> {
     let Some(operation) = node.operation() else { return Vec::new() };
-    let Some(action) = operation.step().and_then(|step| step.repair()) else { return Vec::new() };
+    let Some(action) = state.current_repair(node) else { return Vec::new() };
     let command = operation.command.as_ref().and_then(|id| state.command(id.as_str()));
     let only = command.and_then(|one| one.parameters.get(GPU_PARAMETER));
     let repair = Evidence::Repair { action, at, is_requested: operation.cause == Cause::Operator };
@@ -49,10 +54,14 @@ pub(crate) fn after_step(
     at: Option<LogTime>,
 ) {
     let Some(operation) = node.operation() else { return };
-    let Some(action) = operation.step().and_then(|step| step.repair()) else { return };
+    let (action, is_planned) = (state.current_repair(node), operation.cause == Cause::Planned);
+    if !is_planned && (action.is_some() || operation.step() == Some(Step::AwaitOwner)) {
+        untested::note_repair(state, node, action, &[]);
+    }
+    let Some(action) = action else { return };
     let ended = ended_by_step(state, node, at);
     // The repairs of all other causes are in the node's incident.
-    end(state, context, node, &ended, (operation.cause == Cause::Planned).then_some(action));
+    end(state, context, node, &ended, (action, is_planned));
 }
 
 /// Follows a report of all checks, whose findings are `seen`. Only such a report shows that the GPUs
@@ -82,17 +91,17 @@ pub(super) fn after_boot(
     };
     let ended = node.conditions().iter().filter(|one| one.is_ended_by(boot)).filter(is_back);
     let ended: Vec<_> = ended.collect();
-    end(state, context, node, &ended, Some(RepairAction::Reboot));
+    end(state, context, node, &ended, (RepairAction::Reboot, true));
 }
 
-/// Removes faults. The `unrecorded` repair enters their GPUs' histories, so that it is not taken for a
+/// Removes faults. A repair that `is_unrecorded` enters their GPUs' histories, so that it is not taken for a
 /// repair again if the fault returns.
 fn end(
     state: &mut FleetState,
     context: &Context<'_>,
     node: &Node,
     ended: &[&Condition],
-    unrecorded: Option<RepairAction>,
+    (action, is_unrecorded): (RepairAction, bool),
 ) {
     let id = node.id.as_str();
     // The work on a machine can cause a fault, which then says nothing about the GPU.
@@ -100,13 +109,16 @@ fn end(
     let key =
         |fault: &&Condition| state.gpu_record_key(node, state.gpu_of(node, fault.event.as_deref()));
     let gpus: BTreeSet<_> = own.map(key).collect();
-    for (gpu, action) in gpus.iter().filter_map(|gpu| Some((gpu, unrecorded?))) {
+    for gpu in gpus.iter().filter(|_| is_unrecorded) {
         let kind = GpuIncidentKind::Repaired;
         gpu_records::record_incident(state, context, gpu, kind, id, action.name());
     }
     edit(state, id, |lifecycle| {
         lifecycle.conditions.retain(|one| !ended.iter().any(|fault| fault.is_same(one)));
     });
+    if !ended.is_empty() {
+        untested::note_repair(state, node, Some(action), ended);
+    }
 }
 
 /// Notes that a boot has failed as a repair, if `seen` is a fault of the boot before.

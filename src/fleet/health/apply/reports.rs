@@ -75,6 +75,7 @@ pub(crate) fn record(
                     proposal.lists_notices && known.source != ConditionSource::Provider
                 }
                 ConditionClass::Hold if known.is_wrong_values() || known.is_heat() => false,
+                ConditionClass::Hold if known.is_untested() => false,
                 ConditionClass::Advisory | ConditionClass::Hold => lists_checks,
                 ConditionClass::Fault => lists_checks && known.is_ended_by(Evidence::Reading),
             };

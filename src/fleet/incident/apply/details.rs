@@ -1,5 +1,6 @@
 //! Copies the facts about a node into its incident, which outlives the node's record.
 
+use navarch_agent_protocol::pci_address::PciAddress;
 use navarch_proto::api::{GpuInfo, Incident, IncidentFault};
 use navarch_util::truncated;
 
@@ -102,6 +103,7 @@ fn add_faults(state: &FleetState, incident: &mut Incident, node: &Node) {
     let is_listed = |one: &&Condition| {
         one.class != ConditionClass::Interruption
             && one.source != ConditionSource::Scheduler
+            && !one.is_untested()
             && one.holds(&state.settings, state.log_time)
     };
     for condition in node.conditions().iter().filter(is_listed) {
@@ -126,6 +128,7 @@ fn add_faults(state: &FleetState, incident: &mut Incident, node: &Node) {
         });
         match known {
             Some(known) if known.history_key.is_empty() => known.history_key = fault.history_key,
+            Some(known) if condition.is_reported() => known.message = fault.message,
             None if has_room => incident.faults.push(fault),
             Some(_) | None => {}
         }
@@ -144,6 +147,24 @@ fn add_identities(incident: &mut Incident, node: &Node) {
             gpu.board_part_number = known.board_part_number;
             gpu.inforom_version = known.inforom_version;
         }
+    }
+}
+
+impl FleetState {
+    /// Returns the name and the GPU of each of the node's faults that is about one.
+    pub fn faulty_gpus(&self, node: &Node) -> Vec<(String, GpuInfo)> {
+        let with_gpu = |fault: &Condition| {
+            let key = self.gpu_of(node, fault.event.as_deref());
+            // A check names its GPU by the UUID or by the PCI address.
+            let address = fault.component.parse::<PciAddress>().ok();
+            let is_named = |gpu: &GpuInfo| {
+                (!gpu.uuid.is_empty() && *gpu.uuid == *fault.component)
+                    || (address.is_some() && gpu.pci_bus_id.parse().ok() == address)
+            };
+            let checked = || node.inventory().gpus.into_iter().find(is_named);
+            Some((fault_name(fault), faulty_gpu(node, fault, &key).or_else(checked)?))
+        };
+        node.faults().filter_map(with_gpu).collect()
     }
 }
 

@@ -2,6 +2,7 @@
 
 mod details;
 pub(crate) mod evidence;
+pub(crate) mod findings;
 pub(crate) mod follow;
 mod phases;
 pub(crate) mod proposals;

@@ -5,8 +5,9 @@ use std::{collections::BTreeSet, sync::Arc};
 use navarch_proto::api::{Incident, IncidentRepair};
 
 use crate::{
+    GPU_PARAMETER,
     incident::{
-        model::{IncidentClass, RepairOutcome},
+        model::{IncidentClass, RepairOutcome, TestResult},
         table::Stored,
     },
     limits::MAX_INCIDENT_REPAIRS,
@@ -66,11 +67,17 @@ pub(crate) fn record_late(state: &mut FleetState, command: &NodeCommand, end: Co
     let was_open = |one: &&&Stored| {
         one.started_ms <= issued_at.as_ms() && one.ended_ms.is_none_or(|ms| issued_at.as_ms() <= ms)
     };
-    let (Some(operation), Some(id), Some(action)) =
-        (operation, incidents.iter().rfind(was_open).map(|one| one.id), command.repair())
+    let (Some(operation), Some(incident), Some(action)) =
+        (operation, incidents.iter().rfind(was_open), command.repair())
     else {
         return;
     };
+    // If the fault returns, this repair has failed for it.
+    let only = command.parameters.get(GPU_PARAMETER);
+    let keys = incident.decode().incident.faults.into_iter().map(|fault| fault.history_key);
+    let is_reached = |key: &String| !key.is_empty() && only.is_none_or(|uuid| uuid == key);
+    let keys: BTreeSet<_> = keys.filter(|key| state.tracks_parts() && is_reached(key)).collect();
+    let id = incident.id;
     let is_restart = command.is_by_provider() && action == RepairAction::Reboot;
     let repair = IncidentRepair {
         action: if is_restart { Step::Restart.name() } else { action.name() }.to_owned(),
@@ -80,7 +87,7 @@ pub(crate) fn record_late(state: &mut FleetState, command: &NodeCommand, end: Co
         finished_at: Some(state.log_time.to_timestamp()),
         succeeded: end == CommandState::Succeeded,
         outcome: RepairOutcome::Unknown.to_string(),
-        history_keys: Vec::new(),
+        history_keys: keys.into_iter().collect(),
     };
     state.incidents.edit(id, |incident| add(incident, repair));
 }
@@ -165,6 +172,9 @@ pub(super) fn settle_recent(
 pub(super) fn resolution(incident: &Incident, node: &Node) -> &'static str {
     match incident.repairs.last().filter(|one| one.outcome.is_empty()) {
         _ if node.conditions().iter().any(|one| one.overridden_at.is_some()) => "overridden",
+        _ if incident.tests.last().is_some_and(|one| one.result == TestResult::Skipped.name()) => {
+            "untested"
+        }
         Some(_) => "repaired",
         None => "recovered",
     }

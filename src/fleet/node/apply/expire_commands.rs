@@ -37,6 +37,12 @@ pub(crate) fn apply(state: &mut FleetState, context: &mut Context<'_>) -> Accept
 
 fn why_expired(state: &FleetState, command: &NodeCommand) -> &'static str {
     let node = state.node(command.node_id.as_str());
+    if let Some(node) = node.filter(|node| command.is_under_way() && command.awaits_boot(node)) {
+        return match node.is_lost() {
+            true => "the machine has not returned from the power cycle",
+            false => "the power cycle was accepted, but this machine has not booted",
+        };
+    }
     let Some(node) = node.filter(|_| command.is_host_repair() && command.is_under_way()) else {
         return "its deadline passed without an acknowledgement";
     };

@@ -10,12 +10,14 @@ use super::{
     operations, results, stale_drains,
 };
 use crate::{
+    check::apply::untested,
     event::{Context, EventKind},
     health::{
         apply::missing_gpus,
         condition::{Condition, ConditionClass, ConditionSource},
         ending::Evidence,
     },
+    incident::model::TestResult,
     machine::apply::confirmation,
     node::{
         apply::{command_records, commands, scheduling},
@@ -36,6 +38,7 @@ use crate::{
     wording::wording,
 };
 
+const SKIPPED: &str = "an operator returned the node untested";
 /// The minimum delay before a drain that the workload system refused is retried: one minute.
 const REFUSED_PAUSE_MS: u64 = 60_000;
 /// An administrator's cordon in the scheduler is seen only at the next poll, so a fault reported up
@@ -138,7 +141,7 @@ pub(crate) fn uncordon(
     context: &mut Context<'_>,
 ) -> Result<Accepted, Refusal> {
     let node = shared::node(state, &proposal.node_id)?;
-    let UncordonNode { reason, command_id, parameters, keep_verdict, .. } = proposal;
+    let UncordonNode { reason, command_id, parameters, keep_verdict, skips_test, .. } = proposal;
     let (id, now, settings) = (node.id.as_str(), context.now, state.settings.clone());
     // Uncordoning an already active node overrides cloud interruption notices that are not yet due.
     let is_active = node.scheduling_state == SchedulingState::Active;
@@ -158,6 +161,9 @@ pub(crate) fn uncordon(
     )?;
     edit(state, id, |lifecycle| release(lifecycle, now));
     if !keep_verdict {
+        if skips_test {
+            untested::end(state, id, TestResult::Skipped, SKIPPED);
+        }
         edit(state, id, |lifecycle| dismiss(lifecycle, is_meant, now));
         missing_gpus::accept(state, id);
         let message = format!("{} uncordoned the node", context.actor);
@@ -193,8 +199,9 @@ fn check_uncordon(state: &FleetState, node: &Node, clears: bool) -> Result<(), R
 }
 
 /// Removes the selected conditions that came from one-off events. Other selected conditions would
-/// be reported again, so they are marked as overridden until they clear.
+/// be reported again, so they are marked as overridden until they clear. The hold for a test stays.
 fn dismiss(lifecycle: &mut Lifecycle, is_selected: impl Fn(&Condition) -> bool, now: LogTime) {
+    let is_selected = |one: &Condition| is_selected(one) && !one.is_untested();
     lifecycle.conditions.retain(|one| !one.is_ended_by(Evidence::Cleared) || !is_selected(one));
     for condition in lifecycle.conditions.iter_mut().filter(|one| is_selected(one)) {
         condition.overridden_at = Some(now);
@@ -211,6 +218,9 @@ pub(crate) fn clear_rule(
 ) {
     let (id, now) = (node.id.as_str(), context.now);
     let is_selected = |one: &Condition| *one.rule == *rule && one.class != ConditionClass::Advisory;
+    if node.test_hold().is_some_and(is_selected) {
+        untested::end(state, id, TestResult::Skipped, SKIPPED);
+    }
     edit(state, id, |lifecycle| dismiss(lifecycle, is_selected, now));
     missing_gpus::accept(state, id);
     let is_sound = state.nodes.get(id).is_some_and(|node| node.faults().next().is_none());

@@ -5,6 +5,7 @@ use std::{mem::discriminant, sync::Arc};
 
 use super::{holds, operations, results};
 use crate::{
+    check::apply::untested,
     event::{Context, Event, EventKind, Subject},
     health::model::verdict_word,
     instance::apply::keep_instance,
@@ -63,6 +64,7 @@ pub(crate) fn edit(state: &mut FleetState, id: &str, change: impl FnOnce(&mut Li
     let mut lifecycle = node.lifecycle().clone();
     change(&mut lifecycle);
     if lifecycle != *node.lifecycle() {
+        untested::follow(state, node, &mut lifecycle);
         state.nodes.update(id, |node| node.set_lifecycle(lifecycle));
     }
 }
@@ -209,6 +211,10 @@ pub(super) fn perform(
             }
             explain(&reason);
         }
+        Transition::EndTest(result, reason) => {
+            untested::end(state, id, result, &reason);
+            explain(&reason);
+        }
         Transition::Create(need, plan) => drop(operations::begin(state, context, node, need, plan)),
         Transition::Replan(need, plan) => operations::replan(state, context, node, &need, plan),
         Transition::Restate(need) => operations::restate(state, id, &need),
@@ -269,6 +275,7 @@ fn publish(state: &mut FleetState, context: &mut Context<'_>, before: &Node, not
         && (was_drained
             || before.operation().is_some_and(was_restarted)
             || before.awaits_preflight
+            || before.test_hold().is_some()
             || before.spare_since.is_some()
             || before.spare_before_drain)
     {

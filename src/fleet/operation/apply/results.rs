@@ -96,7 +96,10 @@ impl CommandEnd<'_> {
             // A dead machine would not fetch the next command either.
             Step::ResetGpu | Step::Reboot if state.records_machines() => node.is_lost(),
             Step::Run | Step::Reboot => was_delivered && node.is_lost(),
-            Step::Restart => operation.is_confirmed && node.is_lost(),
+            // A power cycle that has not restarted the machine may have hit another one.
+            Step::Restart => {
+                operation.is_confirmed && (node.is_lost() || self.command.awaits_boot(node))
+            }
             Step::RepairHost => was_delivered,
             _ => false,
         };
@@ -216,7 +219,7 @@ pub(crate) fn conclude(
     let asks_webhook = state.supports(Feature::LeaderPlans) && state.has_webhook(node);
     let booted_at = new_boot(state, node, operation);
     settle_jobs(state, context, node, (step, result));
-    let tracks_parts = state.tracks_parts();
+    let (tracks_parts, action) = (state.tracks_parts(), state.current_repair(node));
     if result == StepResult::Succeeded && tracks_parts {
         repaired::after_step(state, context, node, booted_at);
     }
@@ -224,7 +227,7 @@ pub(crate) fn conclude(
         if result == StepResult::Succeeded && !tracks_parts {
             replay::faults::after_step(lifecycle, operation, booted_at);
         }
-        remember(lifecycle, (step, result), now);
+        remember(lifecycle, action, (step, result), now);
         let Some(operation) = &mut lifecycle.operation else { return };
         if operation.done.len() == MAX_FINISHED_STEPS {
             operation.done.remove(0);
@@ -293,16 +296,24 @@ fn cancel_command(
     }
 }
 
-/// Returns when the machine came back from the operation's host repair. The agent does not know of that
+/// Returns when the machine came back from a host repair or a restart. The agent does not know of that
 /// repair, so it reports the faults of the new boot before the result, and only once.
 fn new_boot(state: &FleetState, node: &Node, operation: &Operation) -> Option<LogTime> {
-    let applies = state.supports(Feature::Effects) && operation.step() == Some(Step::RepairHost);
+    let applies = match operation.step()? {
+        Step::RepairHost => state.supports(Feature::Effects),
+        step => step == Step::Restart && state.tracks_parts(),
+    };
     node.lifecycle().rebooted_at.filter(|at| applies && operation.started_at <= Some(*at))
 }
 
 /// Records a repair on the faults that it has left, so that they get a stronger one.
-fn remember(lifecycle: &mut Lifecycle, (step, result): (Step, StepResult), now: LogTime) {
-    let Some(action) = step.repair() else { return };
+fn remember(
+    lifecycle: &mut Lifecycle,
+    action: Option<RepairAction>,
+    (step, result): (Step, StepResult),
+    now: LogTime,
+) {
+    let Some(action) = action else { return };
     let has_succeeded = result == StepResult::Succeeded;
     if step == Step::Restart || (step == Step::RepairHost && result == StepResult::Failed) {
         lifecycle.restarted_at = Some(now);
@@ -313,7 +324,7 @@ fn remember(lifecycle: &mut Lifecycle, (step, result): (Step, StepResult), now: 
     let by_operator = lifecycle.operation.as_ref().is_some_and(|one| one.cause == Cause::Operator);
     let was_tried = match step {
         Step::RepairHost => true,
-        Step::Restart => has_succeeded,
+        Step::Restart if action == RepairAction::Reboot => has_succeeded,
         _ => result != StepResult::Skipped,
     };
     for condition in lifecycle.conditions.iter_mut().filter(|_| was_tried) {
@@ -332,7 +343,8 @@ pub(super) fn skip_reset(
 ) {
     conclude(state, context, node, StepResult::Skipped, reason);
     edit(state, node.id.as_str(), |lifecycle| {
-        remember(lifecycle, (Step::ResetGpu, StepResult::Failed), context.now);
+        let failure = (Step::ResetGpu, StepResult::Failed);
+        remember(lifecycle, Some(RepairAction::ResetGpu), failure, context.now);
     });
 }
 

@@ -12,10 +12,10 @@ use crate::{
     node::{apply::queue_command, command::NodeCommand, model::Node},
     operation::{
         gate::Permit,
-        model::{Operation, Step},
+        model::{Cause, Operation, Step},
         repair_action::RepairAction,
         repairs::AT_DEADLINE,
-        restarts::BY_PROVIDER,
+        restarts::{BY_PROVIDER, POWER_CYCLE},
     },
     outcome::Refusal,
     replay::{self, feature::Feature},
@@ -52,6 +52,10 @@ pub(super) fn send(
     parameters.push(("gpus", node.gpu_count.to_string()));
     if let Some(action) = step.repair() {
         parameters.extend([("name", action.name().to_owned()), ("boot_id", node.boot_id())]);
+    }
+    let is_for_loss = node.operation().is_some_and(|one| one.cause == Cause::Unreachable);
+    if step == Step::Restart && !is_for_loss && state.tracks_parts() {
+        parameters.push((POWER_CYCLE, "true".to_owned()));
     }
     if state.supports(Feature::Effects) && matches!(witness, Witness::Busy | Witness::Dead) {
         parameters.push((AT_DEADLINE, "true".to_owned()));
@@ -92,6 +96,7 @@ pub(crate) fn time_limit_ms(command: &NodeCommand) -> Option<u64> {
     Some(match command.repair().filter(|_| command.actor.starts_with("controller:"))? {
         RepairAction::Reboot if !command.is_by_provider() => LONG_STEP_MS,
         RepairAction::ResetGpu | RepairAction::Reboot => SHORT_STEP_MS,
+        RepairAction::Restart => LONG_STEP_MS,
         _ => command.deadline.as_ms().saturating_sub(command.issued_at.as_ms()),
     })
 }

@@ -116,7 +116,9 @@ impl Request<'_> {
             pool.providers.iter().find_map(|one| fleet.machine_restriction(&pool.name, &one.name))
         });
         let is_exempt = restriction?.mode() == Mode::Cordon
-            && (self.step == Step::Preflight || self.is_urgent_drain());
+            && (self.step == Step::Preflight
+                || (self.step == Step::Check && node.awaits_test())
+                || self.is_urgent_drain());
         Some((restricted(restriction.filter(|_| !is_exempt))?.reason, None))
     }
 
@@ -131,6 +133,7 @@ impl Request<'_> {
         let Self { fleet, node, now, .. } = *self;
         let until = match self.cause() {
             Cause::Operator => return None,
+            Cause::Check if fleet.is_checked_despite_maintenance(node) => return None,
             // If the cloud is about to reclaim a node that is in maintenance, the node is still
             // drained, but is not terminated before the announced interruption time.
             Cause::Interruption if self.step != Step::Terminate => return None,
@@ -156,6 +159,7 @@ impl Request<'_> {
         let until = match self.cause() {
             _ if !fleet.supports(Feature::LeaderPlans) || !fleet.is_kept(node, now) => return None,
             _ if self.step == Step::LaunchReplacement => return None,
+            Cause::Check if fleet.is_checked_despite_maintenance(node) => return None,
             Cause::Operator => return None,
             Cause::Interruption if self.step != Step::Terminate => return None,
             Cause::Interruption => Some(self.notice()?.interrupts_at().filter(|at| now < *at)?),

@@ -1,3 +1,5 @@
+use std::collections::BTreeSet;
+
 use crate::{
     instance::state::InstanceState,
     node::model::Node,
@@ -92,7 +94,13 @@ impl Usage {
             faulty: 0,
             nodes: counts.running as usize + standalone,
         };
-        for node in fleet.tracked_nodes().filter(|node| is_member(node)) {
+        // A machine can wait at its vendor for weeks.
+        let acknowledged: BTreeSet<_> = fleet.acknowledged_nodes(now).collect();
+        let is_set_aside = |node: &Node| {
+            acknowledged.contains(node.id.as_str())
+                && node.operation().is_none_or(|one| one.step() == Some(Step::AwaitOwner))
+        };
+        for node in fleet.tracked_nodes().filter(|node| is_member(node) && !is_set_aside(node)) {
             usage.add(fleet, node, now);
         }
         usage

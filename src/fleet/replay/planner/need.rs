@@ -83,10 +83,8 @@ fn fault_need(fleet: &FleetState, node: &Node, now: LogTime) -> Option<Need> {
     if fleet.supports(Feature::ReturnToService) && faults.iter().any(is_repairable) {
         faults.retain(|one| one.source != ConditionSource::Scheduler);
     }
-    let worst = faults.iter().rev().max_by_key(|fault| fault.least_repair())?;
-    let repairs = RepairAction::ALL.into_iter().filter(|one| *one >= worst.least_repair());
-    let mut goals = repairs.map(|repair| fleet.goal_for(node, Step::of_repair(repair)));
-    let goal = goals.find(|step| fleet.offers(node, *step))?;
+    let worst = faults.iter().rev().max_by_key(|fault| fault.least_repair().without_restart())?;
+    let goal = fleet.next_repair(node, worst)?;
     let has_begun = node.operation().is_some_and(|one| one.cause == Cause::Fault);
     if goal.replaces() && !has_begun && !faults.iter().any(|one| is_confirmed(one)) {
         return None;

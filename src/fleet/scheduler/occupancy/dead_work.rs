@@ -9,12 +9,8 @@ use navarch_proto::{
 };
 
 use crate::{
-    health::condition::Condition,
-    node::model::Node,
-    operation::{hold::DrainRequest, model::Step, repair_action::RepairAction},
-    replay::feature::Feature,
-    state::FleetState,
-    time::LogTime,
+    health::condition::Condition, node::model::Node, operation::hold::DrainRequest,
+    replay::feature::Feature, state::FleetState, time::LogTime,
 };
 
 /// The default of `workload.fatal_deadline`: 30 seconds.
@@ -164,11 +160,9 @@ impl FleetState {
     /// Returns how long dead work stays on the node, or `None` if it is not evicted early.
     fn fatal_limit_ms(&self, node: &Node) -> Option<u64> {
         let fault = self.stopping_faults(node).next()?;
-        let mut repairs = RepairAction::ALL.into_iter().filter(|one| *one >= fault.least_repair());
         let applies = self.supports(Feature::Occupancy)
             && self.has_scheduler(node)
-            && repairs
-                .any(|repair| self.offers(node, self.goal_for(node, Step::of_repair(repair))));
+            && self.next_repair(node, fault).is_some();
         let limit_ms = match self.spec_of(node).and_then(|spec| spec.workload.as_ref()) {
             Some(one) if one.fatal_deadline_ms > 0 => one.fatal_deadline_ms,
             _ if self.keeps_dead_jobs(node) => return None,

@@ -20,6 +20,8 @@ pub enum JobRule {
     Coverage,
     /// A boot is a repair, whatever has caused it.
     Boot,
+    /// A node is tested after a fault, before it returns.
+    Test,
     /// A job is restarted once for a failure.
     SingleRestart,
     /// A planned eviction needs room for its replica.

@@ -8,7 +8,7 @@ use navarch_proto::{
     api::{
         CancelOperationRequest, IssueCommandRequest, NodeCommandType, NodeStatus,
         OverrideBreakerRequest, PauseFleetRequest, PausePoolRequest, RepairNodeRequest,
-        RetryOperationRequest, ScalePoolRequest,
+        ReportFaultRequest, RetryOperationRequest, ScalePoolRequest,
     },
     fleet::{EndAdoption, proposal::Kind},
 };
@@ -18,9 +18,9 @@ use super::{
     control_plane::ControlPlane,
     error::SwarmError,
     scenario::{Command, Defect, Maintenance, Remedy},
-    setup::{Workloads, pool_name},
+    setup::{Mode, Workloads, pool_name},
     time::{MINUTE, NEVER, SECOND, after},
-    world::{DryRun, Hold, Machine, Request, World},
+    world::{DryRun, GpuFault, Hold, Machine, Request, Symptom, World},
 };
 
 const REASON: &str = "by the scenario";
@@ -175,11 +175,11 @@ impl Context<'_> {
         Ok(())
     }
 
-    fn node_command(&mut self, command: &Command, target: usize) -> Option<usize> {
+    /// Selects a machine on which an operator could give the command.
+    fn select_for(&self, command: &Command, target: usize) -> Option<usize> {
         let (now, fleet) = (self.world.now, self.plane.fleet());
-        let hold = Hold { since: now, is_in_scheduler: false, drain: None };
         let is_free = |one: &Machine| one.hold.is_none() && is_managed(one, &fleet);
-        let number = self.world.select(target, |machine| match command {
+        self.world.select(target, |machine| match command {
             Command::Uncordon => is_free(machine) && is_unhealthy(machine, &fleet),
             Command::PlainUncordon => {
                 machine.hold.is_none_or(|hold| !hold.is_in_scheduler && hold.drain.is_none())
@@ -190,11 +190,19 @@ impl Context<'_> {
                 machine.hold.and_then(|hold| hold.drain).is_some_and(|one| !one.terminates)
             }
             Command::Repair { .. } => is_managed(machine, &fleet),
+            // Nobody finds a fault in a machine that is down.
+            Command::Report { .. } => is_managed(machine, &fleet) && machine.up_at <= now,
             Command::CancelOperation { .. } | Command::RetryOperation => {
                 is_free(machine) && operation_of(machine, &fleet).is_some()
             }
             _ => is_free(machine),
-        })?;
+        })
+    }
+
+    fn node_command(&mut self, command: &Command, target: usize) -> Option<usize> {
+        let (now, fleet) = (self.world.now, self.plane.fleet());
+        let hold = Hold { since: now, is_in_scheduler: false, drain: None };
+        let number = self.select_for(command, target)?;
         let (node_id, reason) = (self.world.machines[number].id.clone(), REASON.to_owned());
         let is_done = match *command {
             Command::Cordon { lasts, work } => {
@@ -216,6 +224,9 @@ impl Context<'_> {
             Command::Uncordon => self.clear_faults(number),
             Command::PlainUncordon => self.uncordon_early(number),
             Command::Repair { action } => self.repair(number, action),
+            Command::Report { fixed_by, names_gpu, names_repair } => {
+                self.report(number, fixed_by, names_gpu, names_repair)
+            }
             Command::CancelOperation { lasts } => {
                 let operation_id = operation_of(&self.world.machines[number], &fleet)?;
                 let cancel = CancelOperationRequest { operation_id, reason };
@@ -267,9 +278,15 @@ impl Context<'_> {
             command_type: NodeCommandType::Uncordon.into(),
             parameters: parameters.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
         };
+        let shows_test = |plane: &ControlPlane, id: &str| {
+            plane.fleet().node(id).is_some_and(|node| node.awaits_test())
+        };
+        let (id, was_shown) = (request.node_id.clone(), shows_test(self.plane, &request.node_id));
         if !self.accepts(self.plane.api().issue_command(request)) {
             return false;
         }
+        // The operator has returned the node untested.
+        self.world.machines[number].owes_test &= !was_shown || shows_test(self.plane, &id);
         self.world.machines[number].override_findings();
         // With that flag, the operator states that the owner will not act (docs/owners.md).
         self.world.machines[number].custody.repair_at = None;
@@ -288,6 +305,34 @@ impl Context<'_> {
             return false;
         }
         self.world.machines[number].request = Some(Request { action, at: self.world.now });
+        true
+    }
+
+    fn report(
+        &mut self,
+        number: usize,
+        fixed_by: Remedy,
+        is_of_gpu: bool,
+        names_repair: bool,
+    ) -> bool {
+        // Only a GPU's fault is of the kind that its reset can end.
+        let fixed_by = if is_of_gpu { fixed_by } else { fixed_by.max(Remedy::Reboot) };
+        let request = ReportFaultRequest {
+            node_id: self.world.machines[number].id.clone(),
+            reason: REASON.to_owned(),
+            gpu_index: is_of_gpu.then_some(0),
+            needs: if names_repair { fixed_by.name() } else { "" }.to_owned(),
+        };
+        if !self.accepts(self.plane.api().report_fault(request)) {
+            return false;
+        }
+        let (now, machine) = (self.world.now, &mut self.world.machines[number]);
+        let fault = GpuFault::new(Symptom::Hidden { is_of_gpu }, fixed_by, NEVER);
+        machine.add_fault(GpuFault { reported_at: Some(now), ..fault }, now);
+        (machine.owes_test, machine.event_at) = (true, now);
+        // Without a test, nothing can show that a repair for another reason has ended the fault.
+        let mode = self.world.setup.mode(machine.pool);
+        machine.is_fixed_unseen |= !self.world.setup.tests_returns || mode == Mode::Observe;
         true
     }
 
@@ -410,6 +455,14 @@ impl Context<'_> {
             machine.has_news = true;
             if !has_memo {
                 machine.override_findings();
+            }
+            // An operator's report reaches the agent's memo with its next health report.
+            for fault in machine
+                .faults
+                .iter_mut()
+                .filter(|one| matches!(one.symptom, Symptom::Hidden { .. }))
+            {
+                fault.is_overridden |= fault.reported_at >= Some(machine.reported_at);
             }
         }
         self.plans.push((self.world.now + 3 * MINUTE, Plan::EndAdoption));

@@ -11,7 +11,7 @@ use crate::swarm::{
     scenario::{Defect, NoticeKind, PlannedWork, Remedy, RolloutOrder},
     setup::{PoolSetup, pool_name},
     time::{HOUR, MINUTE},
-    world::{Act, Disruption, Machine, Notice, World},
+    world::{Act, Disruption, GpuFault, Machine, Notice, Symptom, World},
 };
 
 /// How long Navarch may still act on a machine after the reason for the action has ended.
@@ -106,6 +106,7 @@ impl Oracle {
             Act::Evict => "evicted the job of",
             Act::Repair(Remedy::ResetGpu) => "reset the GPUs of",
             Act::Repair(Remedy::Reboot) => "rebooted",
+            Act::Repair(Remedy::Restart) => "power-cycled",
             Act::Repair(_) => "reported the host of",
             Act::Run => "ran a program on",
             Act::Restart => "restarted",
@@ -192,7 +193,7 @@ impl Case<'_> {
             && troubled_at.into_iter().all(|at| at.saturating_add(LAG) < self.sent_at)
             && !machine.is_fixed_unseen
             && !machine.has_failed_preflight
-            && !self.has_scheduler_fault()
+            && world.join_defect(machine) != Some(Defect::IsRejected)
             && !self.is_requested()
             && self.rollout_order().is_none()
             && !self.is_leaving(24 * HOUR)
@@ -296,7 +297,9 @@ impl Case<'_> {
         let is_allowed = match self.act {
             _ if is_planned => true,
             Act::Repair(remedy) => self.pool.repairs.contains(&remedy),
-            Act::Restart => self.pool.repairs.contains(&Remedy::Reboot),
+            Act::Restart => {
+                self.pool.repairs.iter().any(|one| [Remedy::Reboot, Remedy::Restart].contains(one))
+            }
             _ => !is_replaced || self.pool.auto_replace || self.world.applied_at >= self.out_since,
         };
         (!is_allowed).then_some("although its pool does not allow the action")
@@ -367,9 +370,14 @@ impl Case<'_> {
     /// have fixed it.
     fn is_escalated_early(&self) -> bool {
         let machine = self.machine;
-        let needs = machine.faults.iter().map(|fault| fault.fixed_by).chain(machine.crash).max();
+        // Without a test, only a replacement ends a fault that an operator has reported.
+        let need = |fault: &GpuFault| match fault.symptom {
+            Symptom::Hidden { .. } if !self.world.setup.tests_returns => Remedy::Replace,
+            _ => fault.fixed_by,
+        };
+        let needs = machine.faults.iter().map(need).chain(machine.crash).max();
         let lacks_repair = self.failure == FailureKind::NodeUnhealthy
-            && !machine.faults.is_empty()
+            && self.now < machine.faulty_at + LAG
             && (!self.world.setup.agent_repairs || self.pool.repairs.is_empty());
         (1..ATTEMPTS).contains(&machine.attempts_not_run)
             && !lacks_repair

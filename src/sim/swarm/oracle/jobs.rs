@@ -13,7 +13,7 @@ use super::{
     queries::{is_stopped, status},
 };
 use crate::swarm::{
-    scenario::Remedy,
+    scenario::{Defect, Remedy},
     setup::{Mode, Workloads},
     time::{HOUR, MINUTE, SECOND},
     world::{Act, Job, Machine, World},
@@ -35,6 +35,8 @@ const AHEAD: u64 = 30 * SECOND;
 enum Reason {
     Fault,
     StoppedGpu,
+    /// The repair after the reset of one GPU, for which the jobs on the others get their whole time.
+    WiderRepair,
     /// A request or a rollout's turn, each of which is one operation.
     Operation(OperationId),
 }
@@ -51,7 +53,7 @@ struct Countdown {
 #[derive(Default)]
 pub(super) struct History {
     countdowns: BTreeMap<Reason, Countdown>,
-    /// Whether the agent has reported an XID, which does not clear by itself.
+    /// Whether an XID, a failed test or an operator's finding was reported. None clears by itself.
     has_xid: bool,
     awaits_preflight: bool,
 }
@@ -71,12 +73,17 @@ impl Oracle {
             }
             history.awaits_preflight =
                 fleet.node(&machine.id).is_some_and(|one| one.awaits_preflight);
-            history.has_xid |=
-                machine.faults.iter().any(|one| one.xid.and(one.reported_at).is_some());
+            history.has_xid |= machine.failed_test_at + STEP >= world.now
+                || machine.faults.iter().any(|one| !one.fails_check() && one.reported_at.is_some());
             // After a restore, "a fault that is still on record" counts again (docs/runbook.md).
             let has_restored_fault = machine.has_stale_record
                 && fleet.node(&machine.id).is_some_and(|one| one.faults().next().is_some());
-            let has_fault = history.has_xid || has_restored_fault || machine.reported_failure;
+            // A node that its scheduler rejects after it may have run jobs "gets a fault"
+            // (docs/workload-system.md).
+            let is_rejected = world.join_defect(machine) == Some(Defect::IsRejected)
+                && fleet.node(&machine.id).is_some_and(|one| one.faults().next().is_some());
+            let has_fault =
+                history.has_xid || has_restored_fault || is_rejected || machine.reported_failure;
             history.countdowns.values_mut().for_each(|one| {
                 one.counted += if std::mem::take(&mut one.was_running) { elapsed } else { 0 };
             });
@@ -207,6 +214,8 @@ fn running_terms(
     // "A clock starts with the drain" (docs/jobs.md).
     let Some(operation) = node.operation().filter(|one| one.drain.is_some()) else { return terms };
     terms.extend((has_fault && may_repair).then_some((Reason::Fault, limit)));
+    let is_wider = world.setup.resets_one_gpu && operation.has_tried_repair();
+    terms.extend((has_fault && may_repair && is_wider).then_some((Reason::WiderRepair, limit)));
     let own = match operation.cause {
         Cause::Operator => {
             let has_limit = configured.is_some() || has_fault;
@@ -236,15 +245,17 @@ pub(super) fn keeps_dead_job(
         world.members(machine.pool).filter(|one| status(one, fleet) != NodeStatus::Active).count();
     let can_leave = world.setup.ends_single_jobs() || machine.neighbor.is_none();
     let is_known = |job: Job| job.holds_all_gpus() || (job.gpus[0] && job.is_mapped && can_leave);
-    let is_kept = machine.all_jobs().any(|job| job.listed_at <= world.now && is_known(job))
+    // A job that has started since may work, and a GPU that fails again needs more than a reboot.
+    let is_hit = |job: Job| job.listed_at <= world.now && job.since <= machine.event_at;
+    let may_reboot = world.setup.agent_repairs && setup.repairs.contains(&Remedy::Reboot);
+    let is_kept = machine.all_jobs().any(|job| is_hit(job) && is_known(job))
         && machine.stopped_in_boot == Some(machine.boots)
         && machine
             .faults
             .iter()
-            .any(|one| is_stopping(one.xid, one.reported_at) && !one.is_overridden)
+            .any(|one| is_stopping(one.xid(), one.reported_at) && !one.is_overridden)
         && world.has_scheduler()
-        && (setup.auto_replace
-            || (world.setup.agent_repairs && setup.repairs.contains(&Remedy::Reboot)))
+        && (setup.auto_replace || (may_reboot && !machine.has_relapsed))
         && machine.hold.is_none()
         && !machine.is_orphan
         && !machine.has_stale_record

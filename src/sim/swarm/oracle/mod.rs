@@ -77,6 +77,8 @@ pub enum Invariant {
     /// No machine takes new work with a reported fault that is still there, unless an operator has
     /// cleared it. No boot, lost mark or unrelated repair changes that.
     FaultsStopWork,
+    /// In a pool with a test, no machine takes work after an XID or a report before it has passed.
+    TestsComeFirst,
     /// No machine is replaced for a fault that has gone, if Navarch has evidence of that.
     SoundMachinesStay,
     /// No healthy machine stays idle while it is out of service or not needed.

@@ -16,7 +16,7 @@ use crate::swarm::{
     scenario::{Defect, Remedy},
     setup::{Preflight, Workloads, pool_name},
     time::{HOUR, MINUTE},
-    world::{ANNOUNCEMENT, Machine, World},
+    world::{ANNOUNCEMENT, Machine, Symptom, World},
 };
 
 /// How long a machine may be unused, or a pool below its target size, without a valid reason before
@@ -56,6 +56,7 @@ impl Oracle {
             for machine in world.live() {
                 if may_cordon(machine, world) {
                     findings.extend(takes_work_despite_fault(machine, world));
+                    findings.extend(takes_work_untested(machine, world));
                     findings.extend(is_not_drained(machine, world, fleet));
                 }
                 if self.had_job_before_drain(machine, world, fleet) {
@@ -180,21 +181,45 @@ fn takes_work_despite_fault(machine: &Machine, world: &World) -> Option<Finding>
             format!("Navarch ended the site's drain of {}, whose cause is still there", machine.id);
         return Some((Invariant::FaultsStopWork, message));
     }
-    // Slurm stores one drain per node, so Navarch needs time to drain a faulty node after an
-    // operator's drain has ended.
-    let is_new = machine.job.is_some_and(|job| job.since == world.now && !job.is_stray)
-        && machine.held_in_scheduler_at + REACTION < world.now;
+    let is_new = has_taken_job(machine, world);
     let mut faults = machine.faults.iter().filter(|fault| is_new && !fault.is_overridden);
     let fault =
         faults.find(|fault| fault.reported_at.is_some_and(|at| at + REACTION <= world.now))?;
-    let name = fault.xid.map_or("a failing check".to_owned(), |code| format!("XID {code}"));
+    let name = match fault.symptom {
+        Symptom::Xid(code) => format!("XID {code}"),
+        Symptom::FailingCheck => "a failing check".to_owned(),
+        Symptom::Hidden { .. } => "an operator's finding".to_owned(),
+    };
     let message = format!("{} took a job, although it had reported {name}", machine.id);
     Some((Invariant::FaultsStopWork, message))
 }
 
+/// Slurm stores one drain per node, so Navarch needs time to drain a faulty node after an operator's
+/// drain has ended.
+fn has_taken_job(machine: &Machine, world: &World) -> bool {
+    machine.job.is_some_and(|job| job.since == world.now && !job.is_stray)
+        && machine.held_in_scheduler_at + REACTION < world.now
+}
+
+fn takes_work_untested(machine: &Machine, world: &World) -> Option<Finding> {
+    // A fault that ends in observe mode needs no test.
+    let is_untested = world.setup.tests_returns
+        && machine.owes_test
+        && machine.is_tracked
+        && world.pools[machine.pool].observed_at < machine.event_at
+        && machine.event_at + REACTION <= world.now
+        && has_taken_job(machine, world);
+    let message = || format!("{} took a job before it had passed its test", machine.id);
+    is_untested.then(|| (Invariant::TestsComeFirst, message()))
+}
+
 fn is_not_drained(machine: &Machine, world: &World, fleet: &FleetState) -> Option<Finding> {
     let now = world.now;
-    let notice = machine.notices.iter().find(|notice| {
+    // Only its agent can report a notice to a restored fleet.
+    let is_forgotten = fleet.node(&machine.id).is_none_or(|node| node.is_unconfirmed());
+    let mut notices =
+        machine.notices.iter().filter(|_| !is_forgotten || machine.has_live_agent(now));
+    let notice = notices.find(|notice| {
         let is_known = notice.reported_at.is_some_and(|at| at + REACTION <= now);
         let is_near = now < notice.at && notice.at <= now + HOUR;
         is_known && is_near && notice.is_active(now) && !notice.is_overridden
@@ -228,7 +253,9 @@ fn is_drained_early(machine: &Machine, world: &World, fleet: &FleetState) -> Opt
 /// should be retried only every ten minutes.
 fn lacks_backoff(machine: &Machine, world: &World) -> Option<Finding> {
     let attempts = u64::from(machine.attempts_not_run);
-    let limit = 40 + (world.now - machine.launched_at) / (10 * MINUTE);
+    // Each attempt of a test has three runs.
+    let runs = if world.setup.tests_returns { 3 } else { 1 };
+    let limit = 40 + runs * (world.now - machine.launched_at) / (10 * MINUTE);
     let message = || {
         format!("a repair or check of {} was tried {attempts} times without backoff", machine.id)
     };
@@ -416,6 +443,9 @@ fn is_short(world: &World, fleet: &FleetState, pool: usize) -> Option<Finding> {
             || (setup.repairs.contains(&Remedy::RepairHost) && machine.crash.is_some());
         // A job that came past the cordon delays the preflight check, and `max_nodes` allows no substitute.
         let is_occupied = is_full && machine.job.is_some_and(|job| job.is_stray);
+        // "The test waits until the node has no jobs" (docs/active-checks.md).
+        let awaits_test =
+            machine.job.is_some() && fleet.node(&machine.id).is_some_and(|one| one.awaits_test());
         // A machine with a command in progress counts toward the target, because a repair may take
         // longer than the time for which a pool may stay below its target.
         awaits_operator(machine, world)
@@ -424,6 +454,7 @@ fn is_short(world: &World, fleet: &FleetState, pool: usize) -> Option<Finding> {
             || seems_to_have_left(machine, world, fleet)
             || is_in_turn(machine, fleet)
             || is_occupied
+            || awaits_test
             || if is_broken { is_kept } else { world.accepts_work(machine, fleet) }
     };
     let is_short = world.members(pool).filter(is_accounted_for).count() < target(fleet, pool);

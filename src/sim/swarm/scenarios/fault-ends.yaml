@@ -18,3 +18,13 @@ events: [
   {at: 900, target: 0, fault: {kind: xid, code: 79, fixed_by: reboot}},
   {at: 1200, target: 0, fault: {kind: power-cycle}},
   ]
+---
+# An operator clears a fault in a pool with a test.
+seed: 1
+level: 5
+duration: 7200
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, tests_returns: true, job_gap: 60, pools: [{min_nodes: 4, nodes: 4, max_nodes: 6, spares: 0, auto_replace: false, repairs: [], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 900, target: 0, fault: {kind: xid, code: 119, fixed_by: reset-gpu}},
+  {at: 1200, target: 0, command: {kind: uncordon}},
+  ]

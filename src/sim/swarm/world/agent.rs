@@ -27,6 +27,21 @@ pub(crate) enum Outcome {
     Stopped,
 }
 
+/// How long a preflight check or an active check takes.
+const DIAGNOSTIC_TIME: u64 = 2 * MINUTE;
+
+impl Task {
+    fn diagnostic(command: &NodeCommand, now: u64) -> Self {
+        Self {
+            command_id: command.id.to_string(),
+            until: now + DIAGNOSTIC_TIME,
+            is_waiting: false,
+            has_seen_process: false,
+            is_repair: false,
+        }
+    }
+}
+
 impl World {
     /// Advances an agent's command, and returns the outcome once the command has finished.
     /// `polled` has the parameters of the latest poll.
@@ -50,6 +65,9 @@ impl World {
             return Some(Outcome::CouldNotRun(
                 "not begun, because it could not be remembered in --state-dir: No space left",
             ));
+        }
+        if parameter("for") == "check" {
+            return machine.test(command, now);
         }
         if remedy.is_none() && parameter("for") != "rollout" {
             return machine.preflight(command, is_listed, now);
@@ -144,6 +162,23 @@ impl Machine {
         }
     }
 
+    /// Runs an active check, which finds every fault.
+    fn test(&mut self, command: &NodeCommand, now: u64) -> Option<Outcome> {
+        if self.task.is_none() && self.processes(now) != Processes::Listed(0) {
+            return Some(Outcome::CouldNotRun("the GPUs may be in use"));
+        }
+        let until = self.task.get_or_insert(Task::diagnostic(command, now)).until;
+        if now < until {
+            return None;
+        }
+        if !self.faults.is_empty() || self.driver_unloaded_until > now {
+            (self.failed_test_at, self.faulty_at) = (now, now);
+            return Some(Outcome::Failed("exit status: 1: a GPU computes wrong results"));
+        }
+        self.owes_test &= until < self.event_at + DIAGNOSTIC_TIME;
+        Some(Outcome::Succeeded)
+    }
+
     /// Runs a preflight check. `is_listed` says whether a scheduler showed a job before the check began.
     fn preflight(&mut self, command: &NodeCommand, is_listed: bool, now: u64) -> Option<Outcome> {
         if command.parameters.get("name").is_none_or(|name| name != BURN_IN) {
@@ -151,15 +186,7 @@ impl Machine {
                 "diagnostic \"burnin\" is not allowed on this node; name one of burn-in as name=...",
             ));
         }
-        let command_id = command.id.to_string();
-        let task = Task {
-            command_id,
-            until: now + 2 * MINUTE,
-            is_waiting: false,
-            has_seen_process: false,
-            is_repair: false,
-        };
-        if self.task.get_or_insert(task).until > now {
+        if self.task.get_or_insert(Task::diagnostic(command, now)).until > now {
             return None;
         }
         let outcome = match self.defect {

@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use navarch_provider::{
     HostFault, InstanceType, Machine as CloudMachine, MachineState, Order, OrderSpec, Provider,
     ProviderError, Reservation, Restart, Termination, labels,
+    power::{PowerCycle, PowerSwitch},
 };
 
 use super::{Act, Machine, SharedWorld, World, machine::GPUS, mix};
@@ -137,9 +138,40 @@ impl World {
             return Err(provider_error(error));
         }
         self.disrupt(number, act, self.now);
-        let remedy = if let Act::Repair(remedy) = act { remedy } else { Remedy::Reboot };
-        self.machines[number].reboot(self.now + takes, remedy);
+        let (now, machine) = (self.now, &mut self.machines[number]);
+        let remedy = match act {
+            Act::Repair(Remedy::RepairHost) => {
+                // The boot of a machine that was silent already is no evidence of this repair.
+                machine.is_fixed_unseen |=
+                    !machine.has_live_agent(now) && !machine.faults.is_empty();
+                machine.host_repair_until = now + takes;
+                Remedy::RepairHost
+            }
+            _ if self.setup.power_cycles => Remedy::Restart,
+            _ => Remedy::Reboot,
+        };
+        // Navarch takes the restart of a lost node for no more than a reboot.
+        machine.is_fixed_unseen |= act == Act::Restart
+            && machine
+                .faults
+                .iter()
+                .any(|one| (one.fixed_by, remedy) == (Remedy::Restart, Remedy::Restart));
+        // Without a driver, no GPU responds after the repair, which then counts as failed.
+        machine.is_fixed_unseen |=
+            now + takes < machine.driver_unloaded_until && !machine.faults.is_empty();
+        machine.reboot(now + takes, remedy);
         Ok(Restart::Begun)
+    }
+
+    /// Restarts a machine from outside. For one that is not lost, that is a repair of its own.
+    fn restart(&mut self, id: &str) -> Result<Restart, ProviderError> {
+        let is_repair =
+            self.number_of(id).map(|number| &self.machines[number]).is_some_and(|one| {
+                one.silent_at + MINUTE <= self.now
+                    || one.request.is_some_and(|request| request.action == Remedy::Restart)
+            });
+        let act = if is_repair { Act::Repair(Remedy::Restart) } else { Act::Restart };
+        self.reboot(id, act, 3 * MINUTE)
     }
 
     fn describe(&self, machine: &Machine) -> CloudMachine {
@@ -178,6 +210,13 @@ fn provider_error(error: CloudError) -> ProviderError {
             ProviderError::RateLimited { message, retry_after: Duration::from_secs(1) }
         }
         CloudError::ServerError => ProviderError::Ambiguous(message),
+    }
+}
+
+#[async_trait]
+impl PowerSwitch for SharedWorld {
+    async fn cycle(&self, request: PowerCycle<'_>) -> Result<(), ProviderError> {
+        self.lock().restart(request.node_id).map(drop)
     }
 }
 
@@ -227,7 +266,7 @@ impl Provider for SharedWorld {
     async fn restart(&self, id: &str, _: u64) -> Result<Restart, ProviderError> {
         let mut world = self.lock();
         match world.setup.cloud_restarts {
-            true => world.reboot(id, Act::Restart, 3 * MINUTE),
+            true => world.restart(id),
             false => Ok(Restart::NotOffered),
         }
     }
@@ -237,15 +276,7 @@ impl Provider for SharedWorld {
         let is_in_repair = |number: usize| world.machines[number].host_repair_until > world.now;
         match world.number_of(id).is_some_and(is_in_repair) {
             true => Ok(Restart::Begun),
-            false => {
-                // The boot of a machine that was silent already is no evidence of this repair.
-                let (now, number) = (world.now, world.number_of(id));
-                if let Some(one) = number.map(|number| &mut world.machines[number]) {
-                    one.is_fixed_unseen |= !one.has_live_agent(now) && !one.faults.is_empty();
-                    one.host_repair_until = now + 20 * MINUTE;
-                }
-                world.reboot(id, Act::Repair(Remedy::RepairHost), 20 * MINUTE)
-            }
+            false => world.reboot(id, Act::Repair(Remedy::RepairHost), 20 * MINUTE),
         }
     }
 

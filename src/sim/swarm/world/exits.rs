@@ -43,7 +43,7 @@ impl EndedJob {
 }
 
 fn stops_gpu(fault: &GpuFault) -> bool {
-    matches!(fault.xid, Some(48 | 79 | 119))
+    matches!(fault.xid(), Some(48 | 79 | 119))
 }
 
 impl World {
@@ -58,12 +58,11 @@ impl World {
             [machine.stopped_in_boot, machine.halted_in_boot].contains(&Some(machine.boots));
         let has_stopped = machine.faults.iter().any(stops_gpu)
             || (was_stopped && (job.is_stray || machine.cordon.is_some()));
-        let is_known = machine
-            .faults
-            .iter()
-            .any(|one| one.xid == Some(79) && one.reported_at.is_some() && !one.is_overridden)
-            && machine.stopped_in_boot == Some(machine.boots)
-            && self.scheduler_down_until < now;
+        let is_known =
+            machine.faults.iter().any(|one| {
+                one.xid() == Some(79) && one.reported_at.is_some() && !one.is_overridden
+            }) && machine.stopped_in_boot == Some(machine.boots)
+                && self.scheduler_down_until < now;
         self.ended.push(EndedJob {
             machine: number,
             job,

@@ -121,6 +121,12 @@ pub(crate) struct Machine {
     pub(crate) has_vanished: bool,
     /// Whether a preflight check has failed. In an external pool, an operator must then decide.
     pub(crate) has_failed_preflight: bool,
+    /// Whether an XID or an operator's report has come after the start of the last test that passed.
+    pub(crate) owes_test: bool,
+    /// When the last of those came.
+    pub(crate) event_at: u64,
+    /// When a test last failed.
+    pub(crate) failed_test_at: u64,
 }
 
 #[derive(Clone, Copy)]
@@ -145,8 +151,7 @@ pub(crate) struct Job {
 
 #[derive(Clone)]
 pub(crate) struct GpuFault {
-    /// The XID that the fault causes. With `None`, the fault makes a health check fail instead.
-    pub(crate) xid: Option<u32>,
+    pub(crate) symptom: Symptom,
     pub(crate) fixed_by: Remedy,
     pub(crate) ends_at: u64,
     pub(crate) reported_at: Option<u64>,
@@ -155,6 +160,17 @@ pub(crate) struct GpuFault {
     pub(crate) is_overridden: bool,
     /// The strongest repair after which Navarch has seen the XID again.
     pub(crate) failed: Option<Remedy>,
+}
+
+/// How a fault shows.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Symptom {
+    Xid(u32),
+    FailingCheck,
+    /// Only a test shows it, and an operator has reported it.
+    Hidden {
+        is_of_gpu: bool,
+    },
 }
 
 #[derive(Clone)]
@@ -234,7 +250,7 @@ impl Machine {
     }
 
     pub(crate) fn fails_check(&self, now: u64) -> bool {
-        self.driver_unloaded_until > now || self.faults.iter().any(|fault| fault.xid.is_none())
+        self.driver_unloaded_until > now || self.faults.iter().any(GpuFault::fails_check)
     }
 
     /// Returns whether a process can open the GPUs.
@@ -335,7 +351,7 @@ impl Machine {
         for fault in &mut self.faults {
             let is_known = is_noted && fault.reported_at.is_some() && !fault.is_overridden;
             let is_silent = is_known && fault.failed >= Some(remedy);
-            if !is_silent && fault.xid.is_some_and(|code| remedy_for(code) <= remedy) {
+            if !is_silent && fault.xid().is_some_and(|code| remedy_for(code) <= remedy) {
                 fault.failed = is_known.then_some(remedy);
                 (fault.reported_at, fault.is_overridden) = (None, false);
             }
@@ -345,7 +361,7 @@ impl Machine {
     pub(crate) fn reboot(&mut self, up_at: u64, remedy: Remedy) {
         self.repair(remedy);
         self.crash = self.crash.filter(|needed| *needed > remedy);
-        self.site_drain.take_if(|_| remedy > Remedy::Reboot);
+        self.site_drain.take_if(|_| remedy > Remedy::Restart);
         (self.up_at, self.is_stopped) = (self.up_at.max(up_at), false);
         self.boots += 1;
         if std::mem::take(&mut self.awaits_reboot) {
@@ -368,7 +384,11 @@ impl Machine {
     pub(crate) fn reboot_unseen(&mut self, up_at: u64) {
         // A GPU that fails twice within a week needs more than the repair that helped the first time.
         let is_in_doubt = !self.is_tracked || self.has_relapsed;
-        self.is_fixed_unseen |= is_in_doubt && self.faults.iter().any(|fault| fault.xid.is_some());
+        self.is_fixed_unseen |= self.faults.iter().any(|fault| match fault.symptom {
+            Symptom::Xid(_) => is_in_doubt,
+            Symptom::FailingCheck => false,
+            Symptom::Hidden { .. } => true,
+        });
         self.reboot(up_at, Remedy::Reboot);
     }
 
@@ -382,6 +402,16 @@ impl Machine {
             0 => format!("GPU-{}-{index}", self.id),
             generation => format!("GPU-{}-{index}.{generation}", self.id),
         }
+    }
+}
+
+impl GpuFault {
+    pub(crate) fn xid(&self) -> Option<u32> {
+        if let Symptom::Xid(code) = self.symptom { Some(code) } else { None }
+    }
+
+    pub(crate) fn fails_check(&self) -> bool {
+        self.symptom == Symptom::FailingCheck
     }
 }
 

@@ -22,7 +22,7 @@ pub(crate) use self::{
     cloud::Cloud,
     exits::EndedJob,
     gangs::Gang,
-    machine::{Drain, GpuFault, Hold, Job, Machine, Notice, Request},
+    machine::{Drain, GpuFault, Hold, Job, Machine, Notice, Request, Symptom},
 };
 use super::{
     scenario::{NoticeKind, Remedy, RolloutOrder},

@@ -94,7 +94,7 @@ impl World {
                 && self.scheduler_down_until <= now;
             // Below feature level 5, Navarch takes any reboot for a repair where it may not repair.
             let is_watched = !self.tracks_parts && self.setup.mode(machine.pool) != Mode::Repair;
-            for fault in machine.faults.iter_mut().filter(|one| is_watched && one.xid.is_some()) {
+            for fault in machine.faults.iter_mut().filter(|one| is_watched && one.xid().is_some()) {
                 fault.is_overridden |= fault.reported_at.is_some_and(|at| at < machine.up_at);
             }
         }

@@ -17,7 +17,11 @@ use navarch_provider::labels;
 use super::{
     ANNOUNCEMENT, FLAWED_UPGRADE, MAINTENANCE_WINDOW, Machine, Notice, UPGRADE, machine::GPUS,
 };
-use crate::swarm::{scenario::NoticeKind, setup::INSTANCE_TYPE, time::SECOND};
+use crate::swarm::{
+    scenario::NoticeKind,
+    setup::{BURN_IN, INSTANCE_TYPE},
+    time::SECOND,
+};
 
 impl Machine {
     pub(crate) fn registration(&self, allows_repairs: bool) -> RegisterNodeRequest {
@@ -34,7 +38,9 @@ impl Machine {
             labels.insert(GPU_PROCESSES_LABEL.to_owned(), "true".to_owned());
             labels.insert(navarch_fleet::SINGLE_RESET_LABEL.to_owned(), "true".to_owned());
             labels.insert(AGENT_LABEL.to_owned(), env!("CARGO_PKG_VERSION").to_owned());
-            labels.insert(PROGRAMS_LABEL.to_owned(), format!("{UPGRADE},{FLAWED_UPGRADE}"));
+            labels
+                .insert(PROGRAMS_LABEL.to_owned(), format!("{UPGRADE},{FLAWED_UPGRADE},{BURN_IN}"));
+            labels.insert(navarch_fleet::ACTIVE_CHECKS_LABEL.to_owned(), "true".to_owned());
         }
         if let Some(rack) = self.rack {
             labels.insert(TOPOLOGY_LABEL.to_owned(), format!("spine-{}/leaf-{rack}", rack / 2));
@@ -114,12 +120,15 @@ impl Machine {
         let (mut events, mut notices, gpu) = (Vec::new(), Vec::new(), self.gpu_uuid(0));
         for fault in self.faults.iter_mut().filter(|fault| fault.reported_at.is_none()) {
             fault.reported_at = Some(now);
-            match fault.xid {
+            if fault.xid().is_some() {
+                (self.owes_test, self.event_at) = (true, now);
+            }
+            match fault.xid() {
                 Some(79) => self.stopped_in_boot = Some(self.boots),
                 Some(48 | 119) => self.halted_in_boot = Some(self.boots),
                 _ => {}
             }
-            events.extend(fault.xid.map(|code| HealthEvent {
+            events.extend(fault.xid().map(|code| HealthEvent {
                 gpu_uuid: gpu.clone(),
                 event_type: HealthEventType::Xid.into(),
                 metrics: [("xid_code".to_owned(), code.to_string())].into(),
@@ -157,7 +166,7 @@ impl Machine {
     /// a fault without an XID, and `disk-full` for a full disk.
     fn machine_checks(&self, now: u64) -> Vec<HealthCheckResult> {
         let of_check = |name: &str| Rule::of(name, &MachineChecks::default());
-        let port = self.faults.iter().find(|fault| fault.xid.is_none()).map(|fault| {
+        let port = self.faults.iter().find(|fault| fault.fails_check()).map(|fault| {
             let rule = of_check("port-down");
             let waits = fault.reported_at.is_none_or(|at| now < at + rule.hold_for_ms);
             problem(("port-down", "mlx5_0/1"), "a port is down", rule.action, waits)

@@ -1,5 +1,7 @@
+//! Power control through Redfish.
+
 use navarch_outbound::{Reply, Trust};
-use navarch_proto::fleet::{ProviderSpec, StaticHost};
+use navarch_proto::fleet::{Bmc, ProviderSpec};
 use reqwest::{Method, StatusCode, Url};
 use secrecy::{ExposeSecret as _, SecretString};
 use serde::{Deserialize, de::DeserializeOwned};
@@ -19,7 +21,7 @@ const RESET: &str = "#ComputerSystem.Reset";
 
 /// A Redfish client for a host's management controller (BMC), which controls power even when the
 /// host is unreachable.
-pub(super) struct ManagementController {
+pub(crate) struct ManagementController {
     api: CloudApi,
     user: String,
     password: SecretString,
@@ -71,66 +73,58 @@ struct System {
 }
 
 impl ManagementController {
-    /// Creates a client for the host's management controller, or returns `None` if none is
-    /// configured.
-    pub(super) fn new(
+    /// Creates a client with the proxy and the CA of `spec`.
+    pub(crate) fn new(
         spec: &ProviderSpec,
-        host: &StaticHost,
+        bmc: &Bmc,
         environment: &Environment,
         caller: Caller<'_>,
-    ) -> Result<Option<Self>, String> {
-        if host.bmc_url.is_empty() {
-            return Ok(None);
-        }
-        let variable = &host.bmc_password_env;
-        let password = match variable.as_str() {
+    ) -> Result<Self, String> {
+        let password = match bmc.password_env.as_str() {
             "" => String::new(),
             variable => environment(variable).filter(|text| !text.is_empty()).ok_or_else(|| {
                 format!(
                     "the environment variable {variable} (the password for {}) is not set on \
                      this replica; set it and restart the replica",
-                    host.bmc_url
+                    bmc.url
                 )
             })?,
         };
-        let api = match host.bmc_fingerprint.as_str() {
-            "" => CloudApi::new(spec, &host.bmc_url, caller).map_err(|error| error.to_string())?,
-            pinned => CloudApi::trusting(&host.bmc_url, Trust::Pinned(pinned.to_owned()), caller)?,
+        let api = match bmc.fingerprint.as_str() {
+            "" => CloudApi::new(spec, &bmc.url, caller).map_err(|error| error.to_string())?,
+            pinned => CloudApi::trusting(&bmc.url, Trust::Pinned(pinned.to_owned()), caller)?,
         };
-        Ok(Some(Self { api, user: host.bmc_user.clone(), password: SecretString::from(password) }))
+        Ok(Self { api, user: bmc.user.clone(), password: SecretString::from(password) })
     }
 
     /// Returns whether the host is powered off.
-    pub(super) async fn is_off(&self) -> Result<bool, ProviderError> {
+    pub(crate) async fn is_off(&self) -> Result<bool, ProviderError> {
         let (_, system) = self.system().await?;
         Ok(system.power.as_deref() == Some("Off"))
     }
 
     /// Powers the host on.
-    pub(super) async fn switch_on(&self, session: u64) -> Result<(), ProviderError> {
-        self.reset(&["On", "ForceOn"], session).await
+    pub(crate) async fn switch_on(&self, session: u64) -> Result<(), ProviderError> {
+        self.reset(&["On", "ForceOn", "On"], session).await
     }
 
-    /// Power-cycles the host.
-    pub(super) async fn restart(&self, session: u64) -> Result<(), ProviderError> {
-        self.reset(&["ForceRestart", "PowerCycle"], session).await
+    /// Power-cycles the host. Only `PowerCycle` also takes the power from its GPUs (DSP0268,
+    /// "ResetType"), but a controller that lists no types may lack it.
+    pub(crate) async fn restart(&self, session: u64) -> Result<(), ProviderError> {
+        self.reset(&["PowerCycle", "ForceRestart"], session).await
     }
 
-    /// Requests the first of the given reset types that the host supports. The power state changes
-    /// a few seconds after the response.
+    /// Requests the first of the given reset types that the host lists, or else the last. The power
+    /// state changes a few seconds after the response.
     async fn reset(&self, reset_types: &[&str], session: u64) -> Result<(), ProviderError> {
         let (url, system) = self.system().await?;
         let action = &system.actions[RESET];
         let allowed = action["ResetType@Redfish.AllowableValues"].as_array();
         let is_allowed = |reset_type: &&&str| {
-            allowed.is_none_or(|allowed| allowed.iter().any(|one| one == **reset_type))
+            allowed.is_some_and(|allowed| allowed.iter().any(|one| one == **reset_type))
         };
-        let reset_type = reset_types
-            .iter()
-            .find(is_allowed)
-            .or(reset_types.first())
-            .copied()
-            .unwrap_or_default();
+        let reset_type =
+            reset_types.iter().find(is_allowed).or(reset_types.last()).copied().unwrap_or_default();
         let target = match action["target"].as_str() {
             Some(path) => self.at(path)?,
             None => self.at(&format!("{}/Actions/ComputerSystem.Reset", url.path()))?,
