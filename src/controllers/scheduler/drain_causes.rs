@@ -1,7 +1,9 @@
 //! Decides whether an operation has removed the cause of a drain that Slurm or a site's script has set.
 
+use std::collections::BTreeSet;
+
 use navarch_fleet::{Cause, FleetState, LogTime, Operation, RepairAction, Step, StepResult};
-use navarch_proto::timestamp::to_unix_ms;
+use navarch_proto::{api::Incident, timestamp::to_unix_ms};
 use navarch_scheduler::{LiftableCordon, SchedulerNode};
 
 /// How much earlier than Navarch a health check can have noticed the same fault.
@@ -20,11 +22,17 @@ pub(super) fn is_over(
     now: LogTime,
 ) -> bool {
     let succeeded = operation.done.iter().filter(|one| one.result == StepResult::Succeeded);
-    let repair = succeeded.filter_map(|one| one.step.repair()).max();
+    let incident = fleet.open_incident_id(operation.node_id.as_str());
+    let incident = incident.and_then(|id| fleet.incident(id, now));
+    let repair = succeeded.filter_map(|one| match one.step {
+        Step::AwaitOwner => owners_repair(fleet, operation, incident.as_ref()),
+        step => step.repair(),
+    });
+    let repair = repair.max();
     let began_within = |lead_ms: u64, since_ms: Option<u64>| {
         since_ms.is_none_or(|since_ms| operation.created_at.minus_ms(lead_ms).as_ms() <= since_ms)
     };
-    if operation.has_done(Step::AwaitOwner) || repair == Some(RepairAction::RepairHost) {
+    if repair == Some(RepairAction::RepairHost) {
         return true;
     }
     if !cordon.is_from_check {
@@ -44,12 +52,28 @@ pub(super) fn is_over(
         }
         // Slurm keeps the time of an earlier reason, so the incident shows when such a drain began.
         _ => {
-            let id = fleet.open_incident_id(operation.node_id.as_str());
-            let started_at = id.and_then(|id| fleet.incident(id, now)?.started_at);
+            let started_at = incident.and_then(|one| one.started_at);
             let since_ms = cordon.since_ms.max(started_at.as_ref().map(to_unix_ms));
             began_within(SCRIPT_LEAD_MS, since_ms.or(Some(0)))
         }
     }
+}
+
+/// Returns the repair that the machine shows when its owner returns it. Only new GPUs in all slots
+/// show more than a boot.
+fn owners_repair(
+    fleet: &FleetState,
+    operation: &Operation,
+    incident: Option<&Incident>,
+) -> Option<RepairAction> {
+    let node = fleet.node(operation.node_id.as_str())?;
+    let parts = incident.into_iter().flat_map(|one| &one.parts);
+    let slots: BTreeSet<_> =
+        parts.map(|one| &one.slot).filter(|slot| slot.starts_with("GPU")).collect();
+    if !slots.is_empty() && slots.len() >= node.inventory().gpus.len() {
+        return Some(RepairAction::RepairHost);
+    }
+    node.has_booted_since_hand_over().then_some(RepairAction::Reboot)
 }
 
 /// Returns whether a repair was for a fault of the GPUs, and of each one that `text` numbers.

@@ -3476,3 +3476,92 @@ events: [
   {at: 2574, target: 0, fault: {kind: gang, nodes: 5, lasts: 57600, returns_every: 480}},
   {at: 3232, target: 0, fault: {kind: jobs, count: 3}},
   ]
+---
+# After a restore, the exchange of one GPU ended a later fault of another.
+seed: 1300001187
+level: 5
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: true, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 0, strict_resets: true, shared_nodes: true, serves_models: true, consolidates: true, job_gap: 3600, pools: [{min_nodes: 4, nodes: 4, max_nodes: 5, spares: 0, auto_replace: false, repairs: [], preflight: misspelled, reserved: false, autoscaling: null, at_once_percent: 20, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: label, selects: true}}, {min_nodes: 1, nodes: 3, max_nodes: 4, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: true, drain_deadline: 600}]}
+events: [
+  {at: 2076, target: 4, fault: {kind: xid, code: 54, fixed_by: repair-host}},
+  {at: 2328, target: 20, fault: {kind: xid, code: 48, fixed_by: reset-gpu}},
+  {at: 2342, target: 29, fault: {kind: dead-machine, fixed_by: replace}},
+  {at: 2394, target: 23, fault: {kind: restart-errors, error: server-error, count: 8}},
+  {at: 2394, target: 23, command: {kind: restore, age: 1140}},
+  {at: 2399, target: 23, fault: {kind: stray-job, lasts: null, listed_after: 0}},
+  {at: 2429, target: 11, fault: {kind: notice, notice: reboot, lead: 1200, withdrawn_after: 900}},
+  {at: 3048, target: 20, fault: {kind: exchange-gpu}},
+  {at: 3457, target: 34, fault: {kind: owner-scales, by: -1, announces: true}},
+  {at: 3602, target: 38, fault: {kind: xid, code: 54, fixed_by: repair-host}},
+  {at: 3947, target: 31, fault: {kind: notice, notice: reboot, lead: 3600, withdrawn_after: null}},
+  ]
+---
+# A repair that ended after `--clear-faults` was missing from the history of its GPU.
+seed: 1300002508
+level: 5
+duration: 14400
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 50, job_gap: 600, pools: [{min_nodes: 1, nodes: 32, max_nodes: 33, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 1825, target: 38, fault: {kind: notice, notice: reclaim, lead: 120, withdrawn_after: null}},
+  {at: 3512, target: 26, fault: {kind: xid, code: 54, fixed_by: repair-host}},
+  {at: 4597, target: 12, fault: {kind: xid, code: 48, fixed_by: reboot}},
+  {at: 7168, target: 39, command: {kind: uncordon}},
+  ]
+---
+# The simulated cloud kept a failed request for a host repair in progress.
+seed: 1300001699
+level: 5
+duration: 345600
+setup: {workloads: webhook, observe: false, two_providers: false, default_timeouts: true, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 50, strict_resets: true, job_gap: 600, pools: [{min_nodes: 1, nodes: 9, max_nodes: 11, spares: 0, auto_replace: true, repairs: [reset-gpu, reboot, repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], rack_size: 8}
+events: [
+  {at: 19386, target: 35, fault: {kind: restart-errors, error: rate-limited, count: 1}},
+  {at: 47410, target: 37, fault: {kind: xid, code: 54, fixed_by: repair-host}},
+  {at: 57220, target: 11, fault: {kind: xid, code: 79, fixed_by: reboot}},
+  ]
+---
+# After a restore, the boot that ended a host repair did not count.
+seed: 1500002675
+level: 5
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: true, blind_agents_percent: 0, strict_resets: true, job_gap: 600, pools: [{min_nodes: 5, nodes: 5, max_nodes: 5, spares: 0, auto_replace: true, repairs: [repair-host], preflight: null, reserved: true, autoscaling: null, at_once_percent: 20, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}], rack_size: 4}
+events: [
+  {at: 2900, target: 11, command: {kind: restore, age: 120}},
+  {at: 3435, target: 3, fault: {kind: xid, code: 54, fixed_by: repair-host}},
+  {at: 4540, target: 27, command: {kind: observe, lasts: 1200}},
+  ]
+---
+# The same for a power cycle.
+seed: 1500002868
+level: 5
+duration: 14400
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: true, agent_repairs: false, blind_agents_percent: 0, power_cycles: true, tests_returns: true, job_gap: 3600, pools: [{min_nodes: 5, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reboot, restart], preflight: null, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 100, has_cost_budget: false, drain_deadline: null, external: {mode: cordon, replace: manual, selects: false}}, {min_nodes: 1, nodes: 5, max_nodes: 7, spares: 0, auto_replace: true, repairs: [reboot, restart], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 10, has_cost_budget: false, drain_deadline: null}]}
+events: [
+  {at: 670, target: 0, fault: {kind: owner-scales, by: -3, announces: false}},
+  {at: 880, target: 0, command: {kind: restore, age: 840}},
+  {at: 920, target: 0, fault: {kind: vanish}},
+  {at: 2456, target: 24, fault: {kind: vanish}},
+  {at: 2643, target: 15, fault: {kind: vanish}},
+  {at: 2707, target: 21, command: {kind: report, fixed_by: reset-gpu, names_gpu: false, names_repair: false}},
+  {at: 3163, target: 15, fault: {kind: failing-check, lasts: null, fixed_by: repair-host}},
+  ]
+---
+# A boot during a hand-over ended the drain of the site's health check.
+seed: 1500000928
+level: 5
+duration: 14400
+setup: {workloads: scheduler, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: false, blind_agents_percent: 50, job_gap: 60, pools: [{min_nodes: 10, nodes: 10, max_nodes: 13, spares: 1, auto_replace: true, repairs: [], preflight: burn-in, reserved: false, autoscaling: null, at_once_percent: 10, per_hour_percent: 50, has_cost_budget: false, drain_deadline: null, external: {mode: repair, replace: manual, selects: false}}]}
+events: [
+  {at: 1682, target: 32, fault: {kind: site-drain, lasts: 2400}},
+  {at: 1802, target: 32, fault: {kind: xid, code: 79, fixed_by: reboot}},
+  {at: 1922, target: 32, fault: {kind: power-cycle}},
+  ]
+---
+# A brief fault during a test kept its sweep from ending.
+seed: 1500003412
+level: 5
+duration: 14400
+setup: {workloads: absent, observe: false, two_providers: false, default_timeouts: false, cloud_restarts: false, agent_repairs: true, blind_agents_percent: 0, strict_resets: true, power_cycles: true, tests_returns: true, job_gap: 3600, pools: [{min_nodes: 1, nodes: 16, max_nodes: 18, spares: 0, auto_replace: true, repairs: [reboot, restart], preflight: null, reserved: false, autoscaling: null, at_once_percent: 100, per_hour_percent: 100, has_cost_budget: true, drain_deadline: null}, {min_nodes: 2, nodes: 4, max_nodes: 5, spares: 1, auto_replace: true, repairs: [reset-gpu, reboot, restart], preflight: null, reserved: false, autoscaling: null, at_once_percent: 50, per_hour_percent: 100, has_cost_budget: false, drain_deadline: 600}]}
+events: [
+  {at: 1951, target: 37, command: {kind: report, fixed_by: reboot, names_gpu: false, names_repair: true}},
+  {at: 2232, target: 37, fault: {kind: failing-check, lasts: 20, fixed_by: repair-host}},
+  ]
