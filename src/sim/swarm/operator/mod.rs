@@ -190,7 +190,7 @@ impl Context<'_> {
                 machine.hold.and_then(|hold| hold.drain).is_some_and(|one| !one.terminates)
             }
             Command::Repair { .. } => is_managed(machine, &fleet),
-            // Nobody finds a fault in a machine that is down.
+            // An operator finds no fault in a machine that is down.
             Command::Report { .. } => is_managed(machine, &fleet) && machine.up_at <= now,
             Command::CancelOperation { .. } | Command::RetryOperation => {
                 is_free(machine) && operation_of(machine, &fleet).is_some()
